@@ -3,10 +3,11 @@ import {addRole, addUser, allow, changePassword, forbid, giveRoles, grantRight, 
 import {call} from './api.js';
 import {icon} from './icons.js';
 import {explain, scopes, shell, spanOf, words} from './ranges.js';
+import {may} from './rights.js';
 import {badge, command, focusMessage, h, notice, pageHeader, quote, sectionHeader, show, showResult, table, visible} from './ui.js';
 
 export const id = 'access', title = 'Users and roles';
-export const may = session => !session.auth || session.root;
+export const needs = 'readAccess';
 
 const most = 25; // rows before "Show all"
 
@@ -15,6 +16,7 @@ export function open(main, params, session) {
   const at = Object.fromEntries(params);
   const mark = more => { Object.assign(at, more); for (const k in at) if (!at[k]) delete at[k]; session.mark(at); };
   const ended = new AbortController();
+  const editable = may(session, 'changeAccess');
   let access = {users: [], roles: []};
 
   const load = async () => {
@@ -61,7 +63,8 @@ export function open(main, params, session) {
       button('Add right', 'Add a right to ' + r.name, () => grantRight(r)),
       button('Delete', 'Delete role ' + r.name, () => removeRole(r, session.cluster), 'bad'))]);
 
-  const button = (text, label, change, kind = '') => h('button', {type: 'button', class: 'quiet small ' + kind, 'aria-label': label, onclick: act(change)}, text);
+  const button = (text, label, change, kind = '') => editable &&
+    h('button', {type: 'button', class: 'quiet small ' + kind, 'aria-label': label, onclick: act(change)}, text);
 
   const section = (name, kind, items, add, textOf, head, row) => {
     const rows = h('div');
@@ -74,7 +77,7 @@ export function open(main, params, session) {
     };
     fill();
     return h('section', {'aria-label': name}, sectionHeader([name + ' ', badge('neutral', items.length)], items.length > 0 && search,
-      h('button', {type: 'button', class: kind === 'user' ? 'primary' : null, onclick: add}, icon('plus'), 'Add a ' + kind)), rows);
+      editable && h('button', {type: 'button', class: kind === 'user' ? 'primary' : null, onclick: add}, icon('plus'), 'Add a ' + kind)), rows);
   };
 
   show(main, pageHeader(title, 'Who can read and write which keys.'), told, content);

@@ -105,6 +105,8 @@ export async function forbid(role, p, cluster) {
 const rights = {
   'renew': {about: 'Renew the user’s own certificate.'},
   'backup': {about: 'Save snapshots, which contain all keys and all password hashes.'},
+  'operate': {about: 'Diagnose the cluster, defragment, move the leader, disarm NOSPACE and take backups. It shows the names of keys and users, but no values.'},
+  'audit': {about: 'Read users, roles, limits, certificates, join tokens, login rules and the audit log. It shows the names of keys and users, but no values.'},
   'issue client': {about: 'Issue certificates for matching users who have no more access than the requester.', example: 'app-*'},
   'issue server': {about: 'Issue certificates for matching hosts, except those of members.', example: '*.example.com'},
 };

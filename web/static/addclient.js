@@ -6,7 +6,7 @@ import {icon} from './icons.js';
 import {createToken, newKey} from './jointoken.js';
 import {unspell, word} from './keyname.js';
 import {wildcardWarning} from './ranges.js';
-import {command, dialog, h, localCommand, notice, quote, show, showResult, when} from './ui.js';
+import {command, dialog, h, localCommand, notice, quote, show, showResult, when, withCode} from './ui.js';
 
 const lifetimes = [['30m', '30 minutes', 1800], ['24h', '1 day', 86400], ['168h', '7 days', 604800]];
 const kinds = {readwrite: 'read and write', read: 'read', write: 'write'};
@@ -15,9 +15,9 @@ const fileNameOf = user => user.replace(/^\W|[^\w.@-]/g, '_') + '.token';
 
 async function loadCluster(session) {
   const ask = path => call('conclave/' + path, {}, {signal: AbortSignal.timeout(10000)});
-  const [{users = [], roles = []}, {certificates = [], login_rules: rules = []}, {tokens = []}] =
+  const [{users = [], roles = [], enabled = false}, {certificates = [], login_rules: rules = []}, {tokens = []}] =
     await Promise.all(['access/list', 'certificates/list', 'join-tokens/list'].map(ask));
-  return {users, roles, certificates, rules, tokens, caller: session.user};
+  return {users, roles, certificates, rules, tokens, enabled, caller: session.user};
 }
 
 // needsOnlyToken tells whether the form names an existing user and no access, as for a person whose certificate has expired.
@@ -35,8 +35,10 @@ function commandOf(cluster, request, lifetime) {
   return ['conclave user add', ...name.startsWith('-') ? [...flags, '--', quote(name)] : [quote(name), ...flags]].join(' ');
 }
 
-// accessWarning says why a certificate will allow less than the form suggests.
+// accessWarning says why a certificate will allow more or less than the form suggests.
 function accessWarning(cluster, request) {
+  if (!cluster.enabled) return notice('warn', 'Authentication is disabled, so the certificate will allow everything until you enable it.');
+
   const isURI = subjectOf(request.name) !== request.name;
   if (isURI && !request.roles.includes('root')) return notice('warn', 'For a user that is named by a URI, only the role root can renew the certificate.');
   if (request.prefixes.length > 0) return request.prefixes.map(p => wildcardWarning(p.prefix));
@@ -94,7 +96,7 @@ function requestForm(session, cluster, close) {
     previewed = JSON.stringify(changes);
 
     submit.disabled = true;
-    show(about, refusal ? notice('warn', refusal) : [
+    show(about, refusal ? notice('warn', withCode(refusal)) : [
       steps?.length === 0 && h('p', null, `User ${asked.name} already exists, and keeps its access. This only creates a token.`),
       effect.element, steps && accessWarning(cluster, asked), command(commandOf(cluster, asked, lifetimes[lifetime.selectedIndex][0])),
       lifetime.selectedIndex > 0 && !needsOnlyToken(cluster, asked) && h('p', {class: 'hint'}, `The command’s token always expires after ${lifetimes[0][1]}.`)]);
@@ -109,7 +111,7 @@ function requestForm(session, cluster, close) {
     try {
       close(await admit(session, request(), lifetimes[lifetime.selectedIndex][2]));
     } catch (error) {
-      showResult(problem, notice('bad', error.message));
+      showResult(problem, notice('bad', withCode(error.message)));
       submit.disabled = false;
     }
   };

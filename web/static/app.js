@@ -3,6 +3,7 @@ import {call, signOut} from './api.js';
 import {connectionFlags, learn, onSilence, watchMember} from './alive.js';
 import {conditionsOf, warningBadge} from './conditions.js';
 import {icon} from './icons.js';
+import {allowedActions, may, noGrants} from './rights.js';
 import {askAgain, askWho, userMenu, whoAmI} from './signin.js';
 import {badge, h, healthKind, notice, reveal, setConnectionFlags, show, statusIcon} from './ui.js';
 import {viewIcons, views} from './views.js';
@@ -12,7 +13,7 @@ const clusterLabel = h('div', {class: 'session-cluster'});
 const health = h('a', {class: 'cluster-health', href: '#cluster', hidden: true});
 const told = h('div', {id: 'told', 'aria-live': 'polite'}), lost = h('div', {id: 'lost'});
 const session = {
-  user: '', root: false, auth: null, cluster: '', id: '', members: [], member: '', known: null,
+  user: '', grants: noGrants, auth: null, cluster: '', id: '', members: [], member: '', known: null,
   mark(params) {
     const at = place(), text = String(new URLSearchParams(params));
     if (text !== String(at.params)) history.replaceState(null, '', '#' + at.id + '?' + text); // browsers take long for it
@@ -36,7 +37,7 @@ const place = () => {
   return {id: id || views[0].id, params: new URLSearchParams(params ?? '')};
 };
 
-const offeredViews = () => views.filter(v => !v.may || v.may(session));
+const offeredViews = () => views.filter(v => !v.needs || may(session, v.needs));
 
 const menuItem = (view, current) => h('a', {href: '#' + view.id, 'aria-current': current ? 'page' : null}, icon(viewIcons[view.id]), view.title);
 
@@ -161,9 +162,12 @@ async function back() {
 
 // reconsider offers what the user may do by now, after a right was missing.
 async function reconsider() {
-  if (!session.auth || !session.root) return; // nothing is offered that could go
+  if (!session.auth || !may(session, 'readAccess')) return; // nothing is offered that could go
+
+  const before = allowedActions(session);
   await whoAmI(session).catch(() => {});
-  if (session.root) return;
+  if (before.every(action => may(session, action))) return;
+
   open();
   show(told, notice('warn', 'Your permissions have changed.'));
 }

@@ -8,7 +8,7 @@ import {unspell} from './keyname.js';
 import {badge, emptyState, h, multiline, notice, pageHeader, show, unbroken, visible, when} from './ui.js';
 
 export const id = 'audit', title = 'Audit log';
-export const may = session => !session.auth || session.root;
+export const needs = 'readAccess';
 
 const page = 100, head = ['Time', 'Event', 'Client', 'Member'];
 // maxRequests bounds the pages that one search reads before the user has to continue it.

@@ -1,6 +1,7 @@
 // What can be restored from the backups, and how to test that.
 import {call} from './api.js';
 import {now} from './clock.js';
+import {may} from './rights.js';
 import {bytes, command, h, localCommand, notice, number, pageHeader, quote, show, tile, unbroken, when, withCode} from './ui.js';
 
 export const id = 'backups', title = 'Backups';
@@ -9,12 +10,12 @@ const ago = seconds => when(now() / 1000 - seconds);
 
 const card = (heading, ...content) => h('section', {class: 'card', 'aria-label': heading}, h('h2', null, heading), content);
 
-function drawNone(members) {
+function drawNone(members, session) {
   const saved = Math.min(...members.map(m => m.raft.unsaved_seconds ?? 0));
   return [notice('warn', 'Automatic backups are not configured.'),
     h('div', {class: 'card-list'},
       card('Back up automatically', h('p', null, 'Restart each member with ', h('code', null, '--backup-to'), ' and a directory or a bucket. A restore then loses at most one hour by default.')),
-      card('Save a snapshot now', command('conclave snapshot save backup.db'),
+      may(session, 'saveSnapshot') && card('Save a snapshot now', command('conclave snapshot save backup.db'),
         members.length > 0 && h('p', {class: 'hint'}, 'Last snapshot or member start: ', ago(saved), '.')))];
 }
 
@@ -73,10 +74,10 @@ function restoreTest({name, figures, raft: {backup}}) {
     secured && h('p', {class: 'hint'}, 'With the built-in CA, ', h('code', null, '--restore-cas keep'), ' also tests the cluster secret.'));
 }
 
-function draw({members = [], status: {details = []} = {}, findings = []}) {
+function draw({members = [], status: {details = []} = {}, findings = []}, session) {
   const answered = members.filter(m => m.raft).sort((a, b) => (a.name ?? '').localeCompare(b.name ?? '', 'en', {numeric: true}));
   const configured = answered.filter(m => m.raft.backup);
-  if (configured.length === 0) return drawNone(answered);
+  if (configured.length === 0) return drawNone(answered, session);
 
   const {problems = [], note = ''} = findings.find(f => f.check === 'last-snapshot') ?? {};
   const notes = note.split('\n').slice(1).filter(text => !text.startsWith('newest snapshot: ')); // the tiles have these two
@@ -92,7 +93,7 @@ export function open(main, params, session) {
     try {
       const overview = await call('conclave/overview/show', {}, {signal: ended.signal});
       await session.known; // the flags of commands
-      if (!content.contains(document.activeElement)) show(content, draw(overview));
+      if (!content.contains(document.activeElement)) show(content, draw(overview, session));
     } catch (e) {
       if (e.name === 'AbortError') return;
       show(content, notice('bad', e.message));

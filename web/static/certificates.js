@@ -6,10 +6,11 @@ import {icon} from './icons.js';
 import {tokenID} from './jointoken.js';
 import {loginRules, loginWarning} from './loginrules.js';
 import {due, expired, memberID, overdue, revoked, valid} from './renewal.js';
+import {may} from './rights.js';
 import {badge, command, countOf, danger, h, notice, number, pagedTable, pageHeader, sectionHeader, show, showResult, table, visible, when} from './ui.js';
 
 export const id = 'certificates', title = 'Certificates';
-export const may = session => !session.auth || session.root;
+export const needs = 'readAccess';
 
 const most = 25; // certificates that a dialog names
 const noRule = '-'; // in the filter; no rule can have this name
@@ -51,6 +52,7 @@ const byExpiry = (a, b) => a.not_after - b.not_after;
 export function open(main, params, session) {
   let at = Object.fromEntries(params);
   const ended = new AbortController();
+  const editable = may(session, 'changeAccess'), showsCAs = may(session, 'manageCAs');
   const told = h('div', {'aria-live': 'polite'}), logins = h('div', {class: 'stacked'});
   const [clients, tokens, members, authorities] = Array.from({length: 4}, () => h('div', {class: 'stacked'}, loading()));
   const nameOf = id => session.members.find(m => m.ID === id)?.name;
@@ -93,7 +95,7 @@ export function open(main, params, session) {
     return ['Revoked the certificate of ' + holder(c) + '.', loginWarning(rules)];
   };
 
-  const revokeButton = (c, name) => !revoked(c) && (!expired(c) || due(c)) &&
+  const revokeButton = (c, name) => editable && !revoked(c) && (!expired(c) || due(c)) &&
     h('button', {type: 'button', class: 'quiet bad small', 'aria-label': `Revoke the ${name} of ${holder(c)}`, onclick: act(revoke(c))}, 'Revoke');
 
   const cells = c => [
@@ -136,7 +138,9 @@ export function open(main, params, session) {
   };
 
   // drawMembers has a row for each member, and then for each removed one that still has a valid certificate.
-  const drawMembers = ([{certificates: all = []}, {cas = [], members: current = []}]) => {
+  // trust is the state of the CAs, or null for a user who may not read it.
+  const drawMembers = ([{certificates: all = []}, trust]) => {
+    const {cas = [], members: current = []} = trust ?? {members: session.members.map(m => ({id: m.ID}))};
     const issued = all.filter(c => Number(c.member)).sort(byExpiry);
     const row = (id, name, state) => {
       const own = issued.filter(c => c.member === id && !expired(c));
@@ -144,9 +148,10 @@ export function open(main, params, session) {
         h('ul', {class: 'plain'}, own.map(c => h('li', null, `${c.profile ?? 'unknown'}, `, valid(c) ? ['expires ', when(c.not_after)] : stateOf(c), ' ', revokeButton(c, c.profile + ' certificate')))))];
     };
     const label = id => nameOf(id) ? h('b', null, nameOf(id)) : h('code', {class: 'unbroken'}, memberID(id));
-    const present = m => row(m.id, label(m.id), own => h('div', {class: 'row'}, renewalOf(own),
+    const warnings = m => [
       m.generation !== cas.at(-1)?.generation && badge('warn', m.generation ? 'From CA generation ' + m.generation : 'CA generation unknown'),
-      !m.host_key && badge('warn', 'No host key')));
+      !m.host_key && badge('warn', 'No host key')];
+    const present = m => row(m.id, label(m.id), own => h('div', {class: 'row'}, renewalOf(own), trust && warnings(m)));
     const removed = new Set(issued.filter(valid).map(c => c.member).filter(id => !current.some(m => m.id === id)));
 
     return table(['Member', 'State', 'Certificates'], [
@@ -188,7 +193,7 @@ export function open(main, params, session) {
         Number(t.revoked) ? badge('bad', 'Revoked ', when(t.revoked)) : Number(t.used) ? badge('good', 'Used ', when(t.used)) :
           open ? badge('accent', 'Unused') : badge('neutral', 'Expired'),
         when(t.not_after), t.by || 'unknown',
-        open && h('button', {type: 'button', class: 'quiet bad small', 'aria-label': 'Revoke the join token for ' + name, onclick: act(async () => {
+        editable && open && h('button', {type: 'button', class: 'quiet bad small', 'aria-label': 'Revoke the join token for ' + name, onclick: act(async () => {
           if (!await danger('Revoke token', session.cluster, 'conclave join-token revoke ' + serial, h('p', null, 'The token for ', h('b', null, name), ' can no longer be used to obtain a certificate.'))) return '';
           await ask('join-tokens/revoke', {id: t.id});
           return 'Revoked the join token for ' + name + '.';
@@ -196,17 +201,18 @@ export function open(main, params, session) {
     }))];
 
   const load = () => {
-    const inventory = ask('certificates/list'), trust = ask('ca/status');
+    const inventory = ask('certificates/list'), trust = showsCAs ? ask('ca/status') : null;
     part(clients, inventory, drawClients);
     part(tokens, ask('join-tokens/list'), drawTokens);
     part(members, Promise.all([inventory, trust]), drawMembers);
-    part(authorities, trust, drawAuthorities);
+    if (trust) part(authorities, trust, drawAuthorities);
   };
+  const addButton = editable && h('button', {type: 'button', class: 'primary', onclick: act(() => addClient(session))}, icon('plus'), 'Add a client');
   show(main,
-    pageHeader(title, 'Issued by the built-in CA, sorted by expiry.', h('button', {type: 'button', class: 'primary', onclick: act(() => addClient(session))}, icon('plus'), 'Add a client')),
+    pageHeader(title, 'Issued by the built-in CA, sorted by expiry.', addButton),
     told, h('section', {'aria-label': 'Clients'}, clients), h('section', {'aria-label': 'Join tokens'}, tokens), logins,
     h('section', {'aria-label': 'Members'}, sectionHeader('Members'), members),
-    h('section', {'aria-label': 'CAs'}, sectionHeader('Certificate authorities'), authorities));
+    showsCAs && h('section', {'aria-label': 'CAs'}, sectionHeader('Certificate authorities'), authorities));
   load();
   return () => ended.abort();
 }

@@ -76,8 +76,18 @@ function nameRefusal(name, caller) {
   return 'Users of this cluster are named by URI. Enter ' + caller.slice(0, caller.indexOf('/user/')) + '/user/' + name + '.';
 }
 
+// unenforcedRefusal refuses limited access while nothing enforces the limits.
+function unenforcedRefusal({enabled, users}, roles) {
+  const limited = roles.length > 0 && !roles.includes('root');
+  if (!limited || enabled) return null;
+
+  const addRoot = users.some(u => u.name === 'root') ? '' : '`conclave user add root --role root --no-password` and ';
+  return 'Authentication is disabled, so the certificate would allow everything. Enable it first, with ' + addRoot + '`conclave auth enable`.';
+}
+
 // planClient returns {steps}, or {refusal} with a sentence. cluster has the users, roles, certificates, tokens and
-// rules, and the caller's name. Each of prefixes is {kind, prefix}, with the prefix as a raw text.
+// rules, the caller's name, and whether authentication is enabled.
+// Each of prefixes is {kind, prefix}, with the prefix as a raw text.
 export function planClient(cluster, {name, prefixes, roles: chosen}) {
   const user = cluster.users.find(u => u.name === name), held = user?.roles ?? [];
   const ownName = 'user:' + name, own = cluster.roles.find(r => r.name === ownName);
@@ -99,6 +109,7 @@ export function planClient(cluster, {name, prefixes, roles: chosen}) {
   const exists = state => `User ${name} already exists, and ${state}. Choose another name, or change that user under Users and roles.`;
 
   const refusal = [
+    unenforcedRefusal(cluster, roles),
     nameRefusal(name, cluster.caller),
     ...permissions.map(prefixRefusal),
     ...permissions.map(inner => nestingRefusal(inner, permissions)),

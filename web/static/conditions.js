@@ -66,7 +66,7 @@ export function conditionRow(condition, session) {
     offered ? h('a', {href: link.href}, link.text) : null);
 }
 
-// troubleView shows what happened to clients, how often, and to which ones. Only an administrator gets the clients.
+// troubleView shows what happened to clients, how often, and to which ones. The member sends the clients only to those who may see them.
 function troubleView(message, clients) {
   const [, cause = message, frequency] = message.match(/^(.*) \((\d[^()]*)\)$/) ?? [];
   return [
@@ -74,7 +74,7 @@ function troubleView(message, clients) {
     frequency && h('p', {class: 'hint'}, frequency),
     clients.length > 0 ?
       h('ul', {class: 'clients', 'aria-label': 'Most affected clients'}, clients.map(clientItem)) :
-      h('p', {class: 'hint'}, 'Sign in as an administrator to see which clients.'),
+      h('p', {class: 'hint'}, 'To see which clients, you need the role root or the right “operate”.'),
   ];
 }
 

@@ -14,6 +14,7 @@ import {countOf, h, notice, pageHeader, show, showResult} from './ui.js';
 
 export const id = 'keys';
 export const title = 'Keys';
+export const needs = 'browseKeys';
 
 // The reports on all keys of a prefix, which open in the panel.
 const reports = new Map([

@@ -8,6 +8,7 @@ import {revisionAndTime} from './timeline.js';
 import {badge, countOf, danger, h, notice, pageHeader, sectionHeader, show, showResult, table, withCode} from './ui.js';
 
 export const id = 'leases', title = 'Leases';
+export const needs = 'browseKeys';
 
 const atOnce = 6, page = 100;
 const hex = lease => BigInt(lease).toString(16);

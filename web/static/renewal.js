@@ -1,6 +1,7 @@
 // The state of an issued certificate, and whether a member renews its own.
 import {call} from './api.js';
 import {now as clock} from './clock.js';
+import {may} from './rights.js';
 
 const now = () => clock() / 1000;
 const lifetimeOf = (c, days) => Number(c.issued ?? 0) ? c.not_after - c.issued : days * 86400; // the oldest records lack issued
@@ -37,7 +38,7 @@ export function renewals(session, signal, loaded) {
 
   return (members = []) => {
     const expiries = members.map(m => m.certificate_expires ?? '').join('');
-    if (expiries !== asked && (session.root || session.auth === false)) {
+    if (expiries !== asked && may(session, 'readAccess')) {
       asked = expiries;
       load().catch(() => {}); // as without the built-in CA, the expiry is shown
     }

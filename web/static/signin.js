@@ -1,19 +1,18 @@
 // Identifies the user, by the browser's certificate or by name and password.
 import {call, signIn, signedIn, signOut, whenRefused} from './api.js';
 import {icon} from './icons.js';
+import {allGrants, loadGrants, noGrants} from './rights.js';
 import {dialog, h, notice, show} from './ui.js';
 
-// whoAmI fills in auth, user and root of the session. named is the certificate's name if no such user exists.
+// whoAmI fills in auth, user and grants of the session. named is the certificate's name if no such user exists.
 export async function whoAmI(session) {
-  const [{enabled}, {user = '', exists = false}] = await Promise.all([call('auth/status'), call('conclave/access/check')]);
+  const [{enabled}, {user = '', exists = false, rights}] = await Promise.all([call('auth/status'), call('conclave/access/check')]);
   session.auth = Boolean(enabled);
   session.user = session.auth && !exists ? '' : user;
   session.named = user && !exists ? user : '';
-  session.root = !session.auth;
-  if (session.auth && session.user) {
-    const {roles = []} = await call('auth/user/get', {name: session.user}).catch(() => ({}));
-    session.root = roles.includes('root');
-  }
+
+  if (!session.auth) session.grants = allGrants;
+  else session.grants = session.user ? await loadGrants(session.user, rights).catch(() => noGrants) : noGrants;
 }
 
 // askWho prompts the user to sign in, and resolves to whether that was done.

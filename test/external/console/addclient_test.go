@@ -14,8 +14,6 @@ import (
 func launchWithUsers(t *testing.T) (*member, *page) {
 	m, a := launchDev(t)
 	m.run("role", "add", "team")
-	m.run("user", "add", "root", "--no-password")
-	m.run("auth", "enable")
 	return m, launchBrowser(t, a.browserSetup([]string{m.url}, "root")).open(t, m.url+"/console/#certificates")
 }
 
@@ -127,5 +125,37 @@ func TestAddClient_refusals(t *testing.T) {
 	if roles := m.run("role", "list"); strings.Contains(roles, "user:late") {
 		t.Errorf("the dialog has added a role:\n%s", roles)
 	}
+	p.assertNoErrors()
+}
+
+// Without authentication, a certificate allows everything. The dialog does not promise less.
+func TestAddClient_authenticationDisabled(t *testing.T) {
+	m, p := launchWithUsers(t)
+	p.click("button", "add a client")
+	p.fill("textbox", "^user$", "web")
+	p.fill("textbox", "^prefix 1$", "/web/")
+	p.awaitText("gains read and write")
+
+	m.run("auth", "disable") // while the dialog is open
+	p.click("button", "^add client$")
+	p.awaitText("the certificate would allow everything", m.url+" auth enable")
+	if users := m.run("user", "list"); users != "root" {
+		t.Errorf("the users are now %q", users)
+	}
+
+	p.click("button", "^cancel$")
+	p.click("button", "add a client")
+	p.fill("textbox", "^user$", "web")
+	p.click("checkbox", "team")
+	p.awaitText("the certificate would allow everything")
+	if !eval[bool](p, `document.querySelector('dialog [type=submit]').disabled`) {
+		t.Error("the form can be submitted with a limited role")
+	}
+	p.reviewScreenshots("add-client-refused")
+
+	p.click("checkbox", "^ ?root$")
+	p.awaitText("the certificate will allow everything")
+	p.click("button", "^add client$")
+	p.awaitText("download the token now")
 	p.assertNoErrors()
 }

@@ -63,10 +63,7 @@ func (p *page) reviewScreenshots(name string) {
 func TestConditions_lockouts(t *testing.T) {
 	members, a := launchAsShop(t, testproc.NewCluster(t, 1))
 	m := members[0]
-	m.run("user", "add", "root", "--no-password")
-	m.run("user", "grant-role", "root", "root")
 	m.run("user", "add", "bob", "--no-password")
-	m.run("auth", "enable")
 	m.run("snapshot", "take")
 	m.run("cert", "issue", "bob", "--out", a.dir)
 	p := launchBrowser(t, a.browserSetup([]string{m.url}, "root")).open(t, m.url+"/console/")
@@ -104,9 +101,15 @@ func TestConditions_lockouts(t *testing.T) {
 
 	// Another user gets neither the clients nor a link to a page for administrators.
 	user := launchBrowser(t, a.browserSetup([]string{m.url}, "bob")).open(t, m.url+"/console/#cluster")
-	user.awaitText("3 warnings", "sign in as an administrator to see which clients")
+	user.awaitText("3 warnings", "to see which clients, you need the role root")
 	user.awaitElementText(".condition :is(a, .clients)", "")
 	user.assertNoErrors()
+
+	m.addUserWithRight(a, "olga", "operate")
+	operator := launchBrowser(t, a.browserSetup([]string{m.url}, "olga")).open(t, m.url+"/console/#cluster")
+	operator.awaitElementText(revoked+" .clients li", "User billing 127.0.0.1 1 time User checkout 127.0.0.1 1 time")
+	operator.awaitElementText(".condition a", "")
+	operator.assertNoErrors()
 }
 
 // The rows are sorted and colored by severity, and only warnings are counted. Text from a member is never markup.

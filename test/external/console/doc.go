@@ -8,7 +8,7 @@
 // The console makes these promises, and these tests check them:
 //
 //	signs in by certificate or password; the token is only in memory     TestSignIn_*, TestLogin_invalidatedWhilePageIsOpen
-//	offers nothing that the user may not do                              TestRights_lostWhilePageIsOpen
+//	offers nothing that the user may not do                              TestRights_*
 //	greets a user with few permissions without an error                  TestAccess_firstPageOfUser
 //	warns that authentication is disabled                                TestConditions_authentication
 //	gives each condition a row with its remedies and a link              TestConditions_*

@@ -90,8 +90,7 @@ func TestEffect_credentialsOfDeletedUser(t *testing.T) {
 	m := members[0]
 	dir := t.TempDir()
 	for _, line := range []string{
-		"user add root --no-password", "user grant-role root root", "user add shop --no-password",
-		"user add dan --no-password", "user grant-role dan root", "auth enable", "cert issue dan --out " + dir,
+		"user add shop --no-password", "user add dan --no-password", "user grant-role dan root", "cert issue dan --out " + dir,
 	} {
 		m.run(strings.Fields(line)...)
 	}

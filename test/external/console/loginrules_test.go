@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/conclave-kv/conclave/test/testissuer"
@@ -25,9 +24,7 @@ func TestLoginRules_shown(t *testing.T) {
 		return a.file(name)
 	}
 
-	for _, line := range []string{"user add root --no-password", "user grant-role root root", "user add shop --no-password", "auth enable"} {
-		m.run(strings.Fields(line)...)
-	}
+	m.run("user", "add", "shop", "--no-password")
 
 	setRule := slices.Concat(m.clientFlags, []string{"login-rule", "set", "--issuer", issuer.URL, "--audience", testissuer.Audience, "--ca-file", write("issuer.pem", issuer.CA)})
 	m.await("the feature level of login rules", func() bool {

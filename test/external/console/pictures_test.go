@@ -126,9 +126,9 @@ func writeSampleData(t *testing.T, m *member) {
 		m.run("put", "--lease", lease, fmt.Sprintf("/services/web/10.0.0.%d", i+11), `{"port":8080}`)
 	}
 
-	for _, line := range []string{"user add root --no-password", "user grant-role root root", "role add shop", "role grant-permission shop readwrite /config/shop/ --prefix",
+	for _, line := range []string{"role add shop", "role grant-permission shop readwrite /config/shop/ --prefix",
 		"role add operator", "role grant-permission operator read /config/ --prefix", "role grant-permission operator readwrite /services/ --prefix",
-		"user add alice --no-password", "user grant-role alice shop", "user add bob --no-password", "user grant-role bob operator", "auth enable"} {
+		"user add alice --no-password", "user grant-role alice shop", "user add bob --no-password", "user grant-role bob operator"} {
 		m.run(strings.Fields(line)...)
 	}
 

@@ -140,8 +140,6 @@ func TestCertificates_clientWithoutAccess(t *testing.T) {
 	m, a := launchDev(t)
 	m.withReaders()
 	m.run("user", "add", "bob", "--no-password")
-	m.run("user", "add", "root", "--no-password")
-	m.run("auth", "enable")
 	p := launchBrowser(t, a.browserSetup([]string{m.url}, "root")).open(t, m.url+"/console/#certificates")
 
 	p.click("button", "add a client")
