@@ -64,6 +64,9 @@ renew_read_only() {
 	on infra0 unshare --mount sh -c 'mount --bind -o ro /var/lib/conclave /var/lib/conclave &&
 		conclave cert renew --force alice.pem --data-dir /var/lib/conclave --cluster-secret-file /etc/moved.secret'
 }
+admin infra0 role add renewers
+admin infra0 role grant-right renewers renew
+admin infra0 user add alice --no-password --role renewers
 admin infra0 cert issue alice
 admin infra0 cert revoke --user root
 renew_read_only | expect 'renewed alice.pem'
@@ -86,4 +89,6 @@ refused infra2 conclave member list
 
 # The member accepts plaintext at the same port, so the caller stays anonymous.
 member infra3 $default $default,http://127.0.0.1:2379
-on infra3 conclave member list 2>&1 | lacks "$notice"
+denied=$(fails on infra3 conclave member list)
+lacks "$notice" <<<"$denied"
+expect 'user name is empty' <<<"$denied"
