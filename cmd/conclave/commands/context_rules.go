@@ -2,7 +2,6 @@ package commands
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -23,13 +22,26 @@ var destructiveCommands = []string{
 // context implicitly.
 var proxyCommands = []string{"gateway start", "grpc-proxy start"}
 
-// isAdminCommand reports whether a command may act as root on a member's host. Commands for keys never do: a
-// forgotten variable must not send them to production.
-func isAdminCommand(path string) bool {
-	group, _, _ := strings.Cut(path, " ")
-	hasOwnCredential := path == "cert renew" || path == "cert request"
-	return slices.Contains([]string{"cert", "join-token", "user", "role", "auth", "member"}, group) && !hasOwnCredential
+// keyCommands read, write or discard keys. A forgotten variable must not send them to production.
+var keyCommands = []string{
+	"get", "put", "del", "txn", "watch", "tree", "edit", "history", "revert", "import", "export", "compaction",
+	"lease grant", "lease revoke", "lease timetolive", "lease list", "lease keep-alive", "lock", "elect", "register",
+	"snapshot save", "snapshot diff", "check perf", "check datascale", "follow", "make-mirror", Candidates,
 }
+
+// ownCredentialCommands act as the holder of a certificate or token, or as the user who logs in.
+var ownCredentialCommands = []string{"cert renew", "cert request", "console"}
+
+// diagnosticCommands find this host's member themselves, at any address; see Session.UseLocalMember. They must also
+// work while it is down.
+var diagnosticCommands = []string{"status", "doctor"}
+
+// nonAdminCommands are the commands that session.WithLocalAdmin does not apply to.
+var nonAdminCommands = slices.Concat(keyCommands, proxyCommands, ownCredentialCommands, diagnosticCommands)
+
+// isAdminCommand reports whether a command acts as root on a member's host. That has no effect on a command that
+// does not connect.
+func isAdminCommand(path string) bool { return !slices.Contains(nonAdminCommands, path) }
 
 // withContextRules applies the rules above to commands and their subcommands.
 func withContextRules(commands []*cli.Command, parentPath string) []*cli.Command {

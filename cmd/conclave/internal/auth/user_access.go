@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -66,6 +67,12 @@ func (a *admission) run() (err error) {
 		return err
 	}
 
+	if credentialStep != "" {
+		if err := a.checkEnforced(); err != nil {
+			return err
+		}
+	}
+
 	change := changeOf(steps)
 	change.Reported = []string{effect.KindGain}
 	if credentialStep != "" {
@@ -102,6 +109,23 @@ func (a *admission) checkBuiltInCA() error {
 		refusal = refusal.With(problem.Then("add the user that auth enable requires").Run("user", "add", auth.Root, "--role", auth.Root, "--no-password"))
 	}
 	return refusal
+}
+
+// checkEnforced refuses a new credential with limited permissions while they would not limit it.
+func (a *admission) checkEnforced() error {
+	limited := len(a.roles) > 0 && !slices.Contains(a.roles, auth.Root)
+	if !limited || a.before.Auth.Enabled() {
+		return nil
+	}
+
+	refusal := problem.New("auth-required", "nothing was changed: authentication is disabled, so a certificate of %q would have full access", a.user)
+	if a.before.Auth.User(auth.Root) == nil {
+		refusal = refusal.With(problem.Do("add the user that authentication requires").Run("user", "add", auth.Root, "--role", auth.Root, "--no-password"))
+	}
+	return refusal.With(
+		problem.Do("see who would lose access with authentication").Run("auth", "enable", "--dry-run"),
+		problem.Then("enable it, and then repeat this command").Run("auth", "enable"),
+	)
 }
 
 // planCredential returns the credential's step in words, and the command that takes it. Either may be empty.
@@ -190,6 +214,8 @@ func (a *admission) warnAboutAccess() {
 
 	switch {
 	case a.credential == nil:
+	case len(a.roles) == 0 && !a.before.Auth.Enabled():
+		warn(problem.New("no-access", "user %q has no role, so its certificate has full access only until authentication is enabled", a.user))
 	case len(a.roles) == 0:
 		warn(problem.New("no-access", "user %q has no role, so it can neither access keys nor renew its certificate", a.user))
 	case a.after.MayRenew(a.user):
@@ -199,10 +225,6 @@ func (a *admission) warnAboutAccess() {
 		role := a.roles[0]
 		remedy := problem.Do("to let all users of role %q renew theirs", role).Run(withOperands([]string{"role", "grant-right"}, role, "renew")...)
 		warn(problem.New("cannot-renew", "user %q cannot renew its certificate, because its roles lack the right \"renew\"", a.user).With(remedy))
-	}
-
-	if !a.before.Auth.Enabled() && !c.Bool("dry-run") { // its findings say so
-		session.Warn(c, "authentication is disabled: every client has full access until it is enabled")
 	}
 }
 
