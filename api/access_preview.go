@@ -33,7 +33,7 @@ func (s *accessService) Preview(ctx context.Context, r *conclavepb.AccessPreview
 		caller.Serial = certificate.SerialText(serial)
 	}
 
-	current := &effect.State{Auth: s.authn.backend.AuthView(), Now: time.Now().Unix()}
+	current := &effect.State{Auth: s.authn.backend.AuthView(), RootCanBeSetUp: s.backend.RootCanBeSetUp(), Now: time.Now().Unix()}
 	current.NoInventory = s.readInventory(ctx, current)
 	if s.certificates.available() {
 		current.OldAccess, _ = s.certificates.issuer.RemainingAccess()

@@ -49,6 +49,8 @@ type AccessBackend interface {
 	// RoleGrantRight and RoleRevokeRight change privileges, which are not permissions on keys.
 	RoleGrantRight(context.Context, *conclavepb.GrantRightRequest) (*conclavepb.GrantRightResponse, error)
 	RoleRevokeRight(context.Context, *conclavepb.RevokeRightRequest) (*conclavepb.RevokeRightResponse, error)
+	// RootCanBeSetUp reports whether the user root may be added again, or be given its first password.
+	RootCanBeSetUp() bool
 	// EmptyPasswords returns the users whose password is empty.
 	EmptyPasswords(context.Context) (*conclavepb.EmptyPasswordsResponse, error)
 }

@@ -18,6 +18,9 @@ import (
 // AuthView returns the users and permissions in this member's state. It does not block.
 func (m *Member) AuthView() *auth.View { return m.machine.View().Auth }
 
+// RootCanBeSetUp reports whether the user root may be added again, or be given its first password.
+func (m *Member) RootCanBeSetUp() bool { return m.View().RootCanBeSetUp() }
+
 // Authorize returns an error if the caller in ctx is not authorized for a request, or for a message of a
 // stream. It allows a request based on this member's own state. Before it denies one, it catches up with the
 // leader if it can, because the caller may have just been granted the permission. Errors: those of

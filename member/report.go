@@ -34,8 +34,9 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 	r.Memory = &conclavepb.RaftMemory{Keys: int64(m.View().KV.Len()), LimitBytes: m.cfg.Memory.Limit()}
 	r.Memory.DataBytes = m.cfg.Memory.Usage().Own
 
-	r.Cas = &conclavepb.CAReport{Adopted: m.View().Ledger.Trust().Adoption() != nil}
-	for _, g := range m.View().Ledger.Trust().GetGenerations() {
+	trust := m.View().Ledger.Trust()
+	r.Cas = &conclavepb.CAReport{BuiltIn: trust != nil, Adopted: trust.Adoption() != nil}
+	for _, g := range trust.GetGenerations() {
 		if g.GetDistrusted() != 0 && g.GetRetired() == 0 {
 			r.Cas.EvictedGeneration = g.GetNumber()
 		}

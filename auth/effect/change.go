@@ -51,6 +51,7 @@ func (s *State) After(changes []*pb.AccessChange) (*State, error) {
 		}
 	}
 	next.Auth, _ = store.Freeze()
+	next.RootCanBeSetUp = s.canSetUp(next.Auth, auth.Root)
 	return &next, nil
 }
 
@@ -61,13 +62,16 @@ func (s *State) apply(store *auth.Store, change *pb.AccessChange) error {
 	case *pb.AccessChange_AuthDisable:
 		return store.Disable(c.AuthDisable)
 	case *pb.AccessChange_UserAdd:
-		if s.NoInventory == nil && store.Current().IsRootWithoutPassword(c.UserAdd.GetName()) {
+		if s.canSetUp(store.Current(), c.UserAdd.GetName()) {
 			return store.AddRootAgain(c.UserAdd)
 		}
 		return store.UserAdd(c.UserAdd)
 	case *pb.AccessChange_UserDelete:
 		return s.deleteUser(store, c.UserDelete)
 	case *pb.AccessChange_UserChangePassword:
+		if s.canSetUp(store.Current(), c.UserChangePassword.GetName()) {
+			return store.GiveRootPassword(c.UserChangePassword)
+		}
 		return store.UserChangePassword(c.UserChangePassword)
 	case *pb.AccessChange_UserGrantRole:
 		return store.UserGrantRole(c.UserGrantRole)
@@ -94,6 +98,11 @@ func (s *State) apply(store *auth.Store, change *pb.AccessChange) error {
 		return s.NoInventory
 	}
 	return ErrUnknownChange
+}
+
+// canSetUp reports whether a user is root, and the changes so far have left it without a password.
+func (s *State) canSetUp(users *auth.View, name string) bool {
+	return s.RootCanBeSetUp && users.IsRootWithoutPassword(name)
 }
 
 // deleteUser simulates Ledger.DeleteUser.

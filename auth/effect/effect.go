@@ -36,6 +36,8 @@ type UserChange struct {
 	Name string
 	// Added and Deleted are both set for a user that is recreated.
 	Added, Deleted, NewPassword bool
+	// FirstPassword is set instead of NewPassword if root had none, so that no credential is replaced.
+	FirstPassword bool
 	AccessChange
 }
 
@@ -92,7 +94,10 @@ func (e *Effect) compareUser(name string) UserChange {
 	next := e.after.Auth.User(name)
 	c := UserChange{Name: name, Deleted: old != nil && e.after.invalidated.users[name]}
 	c.Added = next != nil && (old == nil || c.Deleted)
-	c.NewPassword = !c.Added && !c.Deleted && old.Credential() != next.Credential()
+	if !c.Added && !c.Deleted {
+		c.FirstPassword = !old.HasPassword() && next.HasPassword()
+		c.NewPassword = !c.FirstPassword && old.Credential() != next.Credential()
+	}
 
 	roles := fmt.Sprintf("%q %q", rolesOf(old), rolesOf(next))
 	if _, known := e.byRoles[roles]; !known {

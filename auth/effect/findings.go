@@ -100,6 +100,8 @@ func (r *report) account(u UserChange) {
 		r.addForUser(u.Name, KindUser, "is deleted").Irreversible = true
 	case u.Added:
 		r.addForUser(u.Name, KindUser, "is added")
+	case u.FirstPassword:
+		r.addForUser(u.Name, KindUser, "gets a password; its certificates stay valid")
 	case u.NewPassword && r.after.Auth.User(u.Name).HasPassword():
 		r.addForUser(u.Name, KindUser, "its old password and its tokens stop working")
 	case u.NewPassword:

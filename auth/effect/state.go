@@ -24,6 +24,8 @@ type State struct {
 	NoInventory error
 	// PasswordsUnknown says that Auth assumes a password for every user, because etcd does not tell.
 	PasswordsUnknown bool
+	// RootCanBeSetUp says that the user root has no password, and may be added again or get one.
+	RootCanBeSetUp bool
 	// OldAccess describes how members still serve the clients from before an adoption of the built-in CA.
 	OldAccess []string
 	// Now is in seconds since 1970.

@@ -71,3 +71,32 @@ func TestTerminal_grantInWords(t *testing.T) {
 		}
 	}
 }
+
+func TestTerminal_userGet(t *testing.T) {
+	c := startAccessCluster(t)
+	c.run("role add team --read /shared/")
+	c.run("user add web --readwrite /web/ --role team --cert-out DIR/web")
+	const plain = "User: web Roles: team user:web"
+	const access = plain + ` Permissions: read all keys that begin with "/shared/" (role team) ` +
+		`read and write all keys that begin with "/web/" (role user:web) Rights: renew (role user:web) `
+
+	userGet := func(program, flags string) string {
+		screen := onTerminal(t, c.dir, nil, program, strings.Fields(flags+" user get web")...)
+		return strings.Join(strings.Fields(screen), " ")
+	}
+	asRoot := "--endpoints " + c.endpoint
+	asWeb := "--endpoints " + c.memberURL + " --cacert web/ca.pem --cert web/web.pem --key web/web-key.pem"
+
+	if got := userGet("conclave", asRoot); !strings.HasPrefix(got, access+"Certificates, join tokens and login rules: client certificate ") {
+		t.Errorf("as root: %s", got)
+	}
+	if got := userGet("conclave", asWeb); !strings.HasPrefix(got, access+"Certificates: not shown") {
+		t.Errorf("as web: %s", got)
+	}
+	if got := userGet("etcdctl", asRoot); got != plain {
+		t.Errorf("as etcdctl: %s", got)
+	}
+	if got := c.run("user get web"); got != "User: web\nRoles: team user:web\n" {
+		t.Errorf("in a pipe: %q", got)
+	}
+}

@@ -30,15 +30,19 @@ type accessCluster struct {
 	t        *testing.T
 	dir      string
 	endpoint string
+	// memberURL bypasses the relay.
+	memberURL string
 	// failIn counts the changes until one fails: 1 fails the next before it is sent, and 2 loses its response.
 	failIn atomic.Int32
+	// beforeUserAdd runs once, before the next request that adds a user is sent.
+	beforeUserAdd atomic.Pointer[func()]
 }
 
 func startAccessCluster(t *testing.T) *accessCluster {
 	t.Parallel()
 	testcluster.RealTime(t, "commands connect through real sockets")
 	cluster := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-	c := &accessCluster{t: t, dir: t.TempDir(), endpoint: cluster.Endpoints()[0]}
+	c := &accessCluster{t: t, dir: t.TempDir(), endpoint: cluster.Endpoints()[0], memberURL: cluster.Endpoints()[0]}
 	c.run("cert issue root --out DIR --cluster-secret-file " + cluster.SecretFile + " --data-dir " + cluster.Members[0].Dir)
 
 	c.startRelay()
@@ -65,6 +69,12 @@ func (c *accessCluster) startRelay() {
 	relay := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		method, _ := grpc.MethodFromServerStream(stream)
 		fails := func() bool { return changingMethod.MatchString(method) && c.failIn.Add(-1) == 0 }
+		if strings.HasSuffix(method, "/UserAdd") {
+			if hook := c.beforeUserAdd.Swap(nil); hook != nil {
+				(*hook)()
+			}
+		}
+
 		var request, response emptypb.Empty
 		if err := stream.RecvMsg(&request); err != nil || fails() {
 			return status.Error(codes.Internal, "the request was lost")
@@ -204,6 +214,26 @@ func TestUserAdd_earlierPassword(t *testing.T) {
 
 	c.follow(refusal)
 	c.wantAccess("bob")
+}
+
+// A simultaneous user add for the same name grants its own prefixes to the same role.
+func TestUserAdd_roleChangedMeanwhile(t *testing.T) {
+	c := startAccessCluster(t)
+	for name, grant := range map[string]string{"wider": "read /other/", "replaced": "readwrite /web/"} {
+		c.beforeUserAdd.Store(new(func() {
+			if out, ok := c.try("role grant-permission --prefix user:" + name + " " + grant); !ok {
+				t.Error(out)
+			}
+		}))
+
+		out, ok := c.try("user add " + name + " --read /web/ --cert-out DIR/" + name)
+		if ok || !strings.Contains(out, "another command changed role") {
+			t.Errorf("%s: want a refusal:\n%s", name, out)
+		}
+		if list := c.run("cert list"); strings.Contains(list, name) {
+			t.Errorf("%s has a certificate:\n%s", name, list)
+		}
+	}
 }
 
 // failEachRequest runs a command for a new name, with a failure before and after each of its changes in turn. It

@@ -155,6 +155,15 @@ var (
 			do("then renew again to remove the old CA from their ca.pem"),
 		},
 	})
+	CAWithoutAuthentication = declare(Kind{
+		Code:     "ca-without-authentication",
+		Severity: Warning,
+		Message:  "authentication is disabled, so every client certificate has full access, and can issue one for root",
+		Remedies: remedies{
+			do("see who would lose access with authentication").Run("auth", "enable", "--dry-run"),
+			do("then enable it").Run("auth", "enable"),
+		},
+	})
 	LoginRuleOwnerless = declare(Kind{
 		Code:     "login-rule-ownerless",
 		Severity: Degraded,

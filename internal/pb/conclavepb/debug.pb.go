@@ -1006,7 +1006,9 @@ type CAReport struct {
 	// The newest generation whose keys an evicted host has, and that is not retired. 0: none.
 	EvictedGeneration uint64 `protobuf:"varint,1,opt,name=evicted_generation,json=evictedGeneration,proto3" json:"evicted_generation,omitempty"`
 	// The cluster ran without the built-in CA, and then adopted it.
-	Adopted       bool `protobuf:"varint,2,opt,name=adopted,proto3" json:"adopted,omitempty"`
+	Adopted bool `protobuf:"varint,2,opt,name=adopted,proto3" json:"adopted,omitempty"`
+	// The cluster has the built-in CA.
+	BuiltIn       bool `protobuf:"varint,3,opt,name=built_in,json=builtIn,proto3" json:"built_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1051,6 +1053,13 @@ func (x *CAReport) GetEvictedGeneration() uint64 {
 func (x *CAReport) GetAdopted() bool {
 	if x != nil {
 		return x.Adopted
+	}
+	return false
+}
+
+func (x *CAReport) GetBuiltIn() bool {
+	if x != nil {
+		return x.BuiltIn
 	}
 	return false
 }
@@ -2478,10 +2487,11 @@ const file_debug_proto_rawDesc = "" +
 	"\tlost_keys\x18\f \x03(\tR\blostKeys\x12+\n" +
 	"\x11checksums_pending\x18\r \x01(\tR\x10checksumsPending\x12.\n" +
 	"\x13lost_earlier_values\x18\x0e \x01(\x03R\x11lostEarlierValuesB\x13\n" +
-	"\x11_scrubbed_seconds\"S\n" +
+	"\x11_scrubbed_seconds\"n\n" +
 	"\bCAReport\x12-\n" +
 	"\x12evicted_generation\x18\x01 \x01(\x04R\x11evictedGeneration\x12\x18\n" +
-	"\aadopted\x18\x02 \x01(\bR\aadopted\"`\n" +
+	"\aadopted\x18\x02 \x01(\bR\aadopted\x12\x19\n" +
+	"\bbuilt_in\x18\x03 \x01(\bR\abuiltIn\"`\n" +
 	"\n" +
 	"RaftMemory\x12\x12\n" +
 	"\x04keys\x18\x01 \x01(\x03R\x04keys\x12\x1f\n" +

@@ -37,7 +37,7 @@ func (a *applyJob) checkNewHashes(want *wanted.State, planned []string) error {
 
 // userWithNewPassword returns the quoted name of the user whose password a step may set, or "".
 func userWithNewPassword(step string) string {
-	for _, prefix := range []string{"add user ", "change the password of user "} {
+	for _, prefix := range []string{"add user ", "change the password of user ", "give user "} {
 		if rest, ok := strings.CutPrefix(step, prefix); ok {
 			name, _ := strconv.QuotedPrefix(rest)
 			return name

@@ -57,6 +57,7 @@ func plan(current *effect.State, want *wanted.State, prune bool, planned []strin
 	masked := *want
 	masked.Users = slices.Clone(want.Users)
 	masked.Limits = nil
+	masked.RootCanBeSetUp = current.RootCanBeSetUp
 	for i, u := range masked.Users {
 		if u.Hash != "" || u.PasswordFile != "" {
 			masked.Users[i].Hash = "masked"

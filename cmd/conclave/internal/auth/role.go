@@ -32,7 +32,9 @@ func roleCommand() *cli.Command {
 		Usage: "Manage roles",
 		Subcommands: []*cli.Command{
 			{Name: "add", Usage: "Add a role", ArgsUsage: "<role name>",
-				Flags: []cli.Flag{preview.Flag()}, Action: session.WithArgs(1, "role add command requires role name as its argument", runRoleAdd)},
+				Description: "Can also grant prefixes and rights. In this form, the command is safe to repeat, and never changes a role\n" +
+					"that a user has.",
+				Flags: append(roleAccessFlags(), preview.Flag()), Action: session.Args(1, "role add command requires role name as its argument", runRoleAdd)},
 			{Name: "delete", Usage: "Delete a role", ArgsUsage: "<role name>",
 				Flags: []cli.Flag{preview.Flag()}, Action: session.WithArgs(1, "role delete command requires role name as its argument", runRoleDelete)},
 			{Name: "get", Usage: "Show the permissions of a role", ArgsUsage: "<role name>", Action: session.WithArgs(1, "role get command requires role name as its argument", runRoleGet)},
@@ -57,7 +59,14 @@ func roleCommand() *cli.Command {
 	}
 }
 
-func runRoleAdd(_ context.Context, s *session.Session, cl *clientv3.Client) error {
+func runRoleAdd(c *cli.Context) error {
+	if anyIsSet(c, roleAccessFlags()) {
+		return runRoleAddWithAccess(c)
+	}
+	return session.WithClient(c, addEmptyRole)
+}
+
+func addEmptyRole(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 	role := s.CLI.Args().First()
 	return preview.Of(&pb.AuthRoleAddRequest{Name: role}).Run(s, cl, func(ctx context.Context) error {
 		resp, err := cl.RoleAdd(ctx, role)
@@ -82,14 +91,15 @@ func runRoleDelete(_ context.Context, s *session.Session, cl *clientv3.Client) e
 }
 
 func runRoleGet(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-	return printRole(ctx, s, cl, s.CLI.Args().First())
-}
-
-func printRole(ctx context.Context, s *session.Session, cl *clientv3.Client, role string) error {
+	role := s.CLI.Args().First()
 	resp, err := cl.RoleGet(ctx, role)
 	if err != nil {
 		return err
 	}
+	return printRole(s, role, resp)
+}
+
+func printRole(s *session.Session, role string, resp *clientv3.AuthRoleGetResponse) error {
 	return s.Print.Auth((*pb.AuthRoleGetResponse)(resp), roleText(s.CLI.App.Writer, role, resp.Perm)+rightsText(rightsOf(resp)))
 }
 
@@ -152,10 +162,24 @@ func describeGrant(c *cli.Context, role string, p *authpb.Permission) {
 	}
 
 	key, end := string(p.GetKey()), string(p.GetRangeEnd())
+	isRange := end != "" && end != clientv3.GetPrefixRangeEnd(key)
+	text := permissionInWords(p)
+	switch {
+	case end == "" && strings.HasSuffix(key, "/"):
+		text += ". For the keys under it, add --prefix"
+	case isRange && strings.HasSuffix(key, "/") && strings.HasSuffix(end, "/"):
+		text += ". That is one range: for two prefixes, revoke it, and grant each with --prefix"
+	}
+	session.PrintHint(c, fmt.Sprintf("Role %q can %s.", role, text))
+}
+
+// permissionInWords returns a text such as `read all keys that begin with "/app/"`.
+func permissionInWords(p *authpb.Permission) string {
+	key, end := string(p.GetKey()), string(p.GetRangeEnd())
 	var keys string
 	switch {
 	case end == "" && strings.HasSuffix(key, "/"):
-		keys = fmt.Sprintf("only the single key %q. For the keys under it, add --prefix", key)
+		keys = fmt.Sprintf("only the single key %q", key)
 	case end == "":
 		keys = fmt.Sprintf("the single key %q", key)
 	case key == openEnd && end == openEnd:
@@ -164,14 +188,12 @@ func describeGrant(c *cli.Context, role string, p *authpb.Permission) {
 		keys = fmt.Sprintf("all keys from %q on", key)
 	case end == clientv3.GetPrefixRangeEnd(key):
 		keys = fmt.Sprintf("all keys that begin with %q", key)
-	case strings.HasSuffix(key, "/") && strings.HasSuffix(end, "/"):
-		keys = fmt.Sprintf("all keys from %q up to, but excluding, %q. That is one range: for two prefixes, revoke it, and grant each with --prefix", key, end)
 	default:
 		keys = fmt.Sprintf("all keys from %q up to, but excluding, %q", key, end)
 	}
 
 	verbs := map[authpb.Permission_Type]string{authpb.READ: "read", authpb.WRITE: "write", authpb.READWRITE: "read and write"}
-	session.PrintHint(c, fmt.Sprintf("Role %q can %s %s.", role, verbs[p.GetPermType()], keys))
+	return verbs[p.GetPermType()] + " " + keys
 }
 
 func runRoleRevoke(c *cli.Context) error {

@@ -28,8 +28,9 @@ type stepRunner struct {
 	result session.Fields
 }
 
-func newStepRunner(s *session.Session, cl *clientv3.Client, user string) stepRunner {
-	r := stepRunner{s: s, cl: cl, text: s.CLI.App.Writer, asJSON: session.WantsJSON(s.CLI), result: session.Fields{"user": user}}
+// newStepRunner returns a runner whose JSON result begins with the fields of subject.
+func newStepRunner(s *session.Session, cl *clientv3.Client, subject session.Fields) stepRunner {
+	r := stepRunner{s: s, cl: cl, text: s.CLI.App.Writer, asJSON: session.WantsJSON(s.CLI), result: subject}
 	if r.asJSON {
 		r.text = io.Discard
 	}

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
+	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -44,7 +44,8 @@ func userCommand() *cli.Command {
 				},
 				Action: session.WithArgs(1, "user delete command requires user name as its argument", runUserDelete)},
 			{Name: "get", Usage: "Show the roles of a user", ArgsUsage: "<user name>", Action: session.WithArgs(1, "user get command requires user name as its argument", runUserGet),
-				Flags: []cli.Flag{&cli.BoolFlag{Name: "detail", Usage: "show the permissions of the user's roles"}}},
+				Description: "On a terminal, also shows what the roles allow, and the user's valid certificates.",
+				Flags:       []cli.Flag{&cli.BoolFlag{Name: "detail", Usage: "show the permissions of the user's roles"}}},
 			{Name: "list", Usage: "List all users", Action: session.WithArgs(0, "user list command requires no arguments", runUserList)},
 			{Name: "passwd", Usage: "Change a user's password", ArgsUsage: "<user name>", Action: session.Args(1, "user passwd command requires user name as its argument", runUserPasswd),
 				Flags: []cli.Flag{interactive, preview.Flag()}},
@@ -57,7 +58,7 @@ func userCommand() *cli.Command {
 }
 
 func runUserAdd(c *cli.Context) error {
-	if slices.ContainsFunc(accessFlags(), func(f cli.Flag) bool { return c.IsSet(f.Names()[0]) }) {
+	if anyIsSet(c, accessFlags()) {
 		return runUserAddWithAccess(c)
 	}
 
@@ -66,8 +67,9 @@ func runUserAdd(c *cli.Context) error {
 		return exit.With(exit.BadArgs, err)
 	}
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
-		return preview.Of(&pb.AuthUserAddRequest{Name: name}).Run(s, cl, func(ctx context.Context) error {
-			resp, err := cl.UserAddWithOptions(ctx, name, password, &clientv3.UserAddOptions{NoPassword: c.Bool("no-password")})
+		options := &authpb.UserAddOptions{NoPassword: c.Bool("no-password")}
+		return preview.Of(&pb.AuthUserAddRequest{Name: name, Options: options}).Run(s, cl, func(ctx context.Context) error {
+			resp, err := cl.UserAddWithOptions(ctx, name, password, (*clientv3.UserAddOptions)(options))
 			if err != nil {
 				return err
 			}
@@ -106,35 +108,6 @@ func userInArguments(c *cli.Context) (name, password string, given bool) {
 	name, password, given = strings.Cut(arg, ":")
 	emptyFlag := c.IsSet("new-user-password") && !cmdline.Strict(c.App) // etcdctl ignores it
 	return name, password, given || emptyFlag
-}
-
-func runUserGet(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-	name := s.CLI.Args().First()
-	resp, err := cl.UserGet(ctx, name)
-	if err != nil {
-		return err
-	}
-	if s.CLI.Bool("detail") {
-		return printRolesOf(ctx, s, cl, name, resp.Roles)
-	}
-	text := term.Sprintf(s.CLI.App.Writer, "User: %s\nRoles:%s\n", name, strings.Join(append([]string{""}, resp.Roles...), " "))
-	return s.Print.Auth((*pb.AuthUserGetResponse)(resp), text)
-}
-
-// printRolesOf prints each role of a user, as role get does.
-func printRolesOf(ctx context.Context, s *session.Session, cl *clientv3.Client, name string, roles []string) error {
-	if err := session.PrintTextOrJSON(s.CLI, term.Sprintf(s.CLI.App.Writer, "User: %s\n", name), session.Fields{"user": name, "roles": append([]string{}, roles...)}); err != nil {
-		return err
-	}
-	for _, role := range roles {
-		if !session.AddsJSON(s.CLI) {
-			fmt.Fprintln(s.CLI.App.Writer)
-		}
-		if err := printRole(ctx, s, cl, role); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func runUserList(ctx context.Context, s *session.Session, cl *clientv3.Client) error {

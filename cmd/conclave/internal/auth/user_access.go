@@ -38,7 +38,7 @@ func runUserAddWithAccess(c *cli.Context) error {
 	jsonFlag := session.JSONFlag(c)
 
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
-		a := &admission{accessRequest: request, stepRunner: newStepRunner(s, cl, request.user)}
+		a := &admission{accessRequest: request, stepRunner: newStepRunner(s, cl, session.Fields{"user": request.user})}
 		if dir := c.String("cert-out"); dir != "" {
 			a.credential = cert.UserCertificate(s, a.user, dir)
 		}
@@ -145,7 +145,7 @@ func (a *admission) planCredential() (step string, command []string, err error) 
 
 // askPassword reads the password of a new user, unless the command line decides it.
 func (a *admission) askPassword() (err error) {
-	if a.login == anyLogin && a.before.Auth.User(a.user) == nil {
+	if a.login == anyLogin && a.setsPassword(a.before) {
 		a.password, err = firstPassword(a.s.CLI, a.user)
 	}
 	return err
@@ -164,6 +164,10 @@ func (a *admission) apply(steps []wanted.Step) error {
 		}
 	}
 
+	if err := a.checkRoleUnchanged(a.own); err != nil {
+		return err
+	}
+
 	if a.credential != nil {
 		ctx, cancel := a.s.Timeout()
 		defer cancel()
@@ -175,7 +179,7 @@ func (a *admission) apply(steps []wanted.Step) error {
 		}
 	}
 
-	a.warnAboutCredentials(len(steps) > 0)
+	a.warnAboutCredentials(len(steps) > 0 && !a.setsUpRoot(a.before))
 	return a.finish()
 }
 
@@ -207,13 +211,11 @@ func (a *admission) warnAboutAccess() {
 	warn := func(p problem.Problem) { session.PrintProblem(c.App.ErrWriter, c.App, "Warning: ", p) }
 
 	if a.own != nil {
-		for _, p := range a.own.Permissions {
-			warnWildcard(c, a.own.Name, string(p.GetKey()), "")
-		}
+		warnRoleWildcards(c, *a.own, "")
 	}
 
 	switch {
-	case a.credential == nil:
+	case a.credential == nil, a.setsUpRoot(a.before):
 	case len(a.roles) == 0 && !a.before.Auth.Enabled():
 		warn(problem.New("no-access", "user %q has no role, so its certificate has full access only until authentication is enabled", a.user))
 	case len(a.roles) == 0:

@@ -19,16 +19,27 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// accessFlags are the flags with which user add does more than add a user.
-func accessFlags() []cli.Flag {
+// prefixFlags are the flags that parsePrefixes reads.
+func prefixFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.GenericFlag{Name: "read", Value: new(values), Usage: "allow reading the keys under this prefix, which ends with / (repeatable)"},
 		&cli.GenericFlag{Name: "write", Value: new(values), Usage: "allow writing the keys under this prefix (repeatable)"},
 		&cli.GenericFlag{Name: "readwrite", Value: new(values), Usage: "allow both on the keys under this prefix (repeatable)"},
+	}
+}
+
+// accessFlags are the flags with which user add does more than add a user.
+func accessFlags() []cli.Flag {
+	return append(prefixFlags(),
 		&cli.GenericFlag{Name: "role", Value: new(values), Usage: "grant this existing role (repeatable)"},
 		session.OutputPath(&cli.StringFlag{Name: "cert-out", Usage: "issue a certificate, and write it with its key and CA into this directory"}),
 		&cli.StringFlag{Name: "join-token", Usage: "write a join token for the user's certificate to this file, or - for standard output"},
-	}
+	)
+}
+
+// anyIsSet reports whether the command line has one of the flags.
+func anyIsSet(c *cli.Context, flags []cli.Flag) bool {
+	return slices.ContainsFunc(flags, func(f cli.Flag) bool { return c.IsSet(f.Names()[0]) })
 }
 
 // values is a repeatable flag. Unlike cli.StringSlice, it keeps commas and spaces, which keys and names may contain.
@@ -76,7 +87,7 @@ func parseAccessRequest(c *cli.Context) (r accessRequest, err error) {
 		return r, err
 	}
 
-	permissions, err := parsePrefixes(c)
+	permissions, err := parsePrefixes(c, "create a role with role grant-permission, and pass it with --role")
 	if err != nil {
 		return r, err
 	}
@@ -140,11 +151,12 @@ func checkBuiltInLogin(c *cli.Context, name string) error {
 }
 
 // parsePrefixes returns one permission for each prefix, because a role cannot have two on the same keys.
-func parsePrefixes(c *cli.Context) (permissions []*authpb.Permission, err error) {
+// otherKeys says how to grant what is not a prefix.
+func parsePrefixes(c *cli.Context, otherKeys string) (permissions []*authpb.Permission, err error) {
 	for _, flag := range []string{"readwrite", "read", "write"} {
 		kind := authpb.Permission_Type(authpb.Permission_Type_value[strings.ToUpper(flag)])
 		for _, prefix := range valuesOf(c, flag) {
-			if err := checkPrefix(flag, prefix); err != nil {
+			if err := checkPrefix(flag, prefix, otherKeys); err != nil {
 				return nil, err
 			}
 
@@ -160,22 +172,20 @@ func parsePrefixes(c *cli.Context) (permissions []*authpb.Permission, err error)
 	return permissions, checkNesting(permissions)
 }
 
-func checkPrefix(flag, prefix string) error {
-	const useRole = "create a role with role grant-permission, and pass it with --role"
-
+func checkPrefix(flag, prefix, otherKeys string) error {
 	switch {
 	case prefix == "":
 		return fmt.Errorf("--%s is empty: specify a prefix that ends with /", flag)
 	case strings.Contains(prefix, "/,"), strings.Contains(prefix, ",/"): // elsewhere, a comma is a part of a name
 		return problem.New("prefix-list", "--%s %q would be a single prefix, because commas do not separate prefixes", flag, prefix).With(
 			problem.Do("repeat --%s for each prefix", flag),
-			problem.Do("if the keys do contain that comma, %s", useRole),
+			problem.Do("if the keys do contain that comma, %s", otherKeys),
 		)
 	case !strings.HasSuffix(prefix, "/"):
 		meant := strings.TrimRight(prefix, "/*") + "/"
 		return problem.New("not-a-prefix", "--%s %q does not end with /", flag, prefix).With(
 			problem.Do("for the keys under %q, specify exactly that", meant),
-			problem.Do("for a single key or another range, %s", useRole),
+			problem.Do("for a single key or another range, %s", otherKeys),
 		)
 	}
 	return nil

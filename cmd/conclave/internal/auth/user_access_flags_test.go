@@ -36,7 +36,7 @@ func TestParsePrefixes_misleading(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		_, err := parsePrefixes(cli.NewContext(cli.NewApp(), set, nil))
+		_, err := parsePrefixes(cli.NewContext(cli.NewApp(), set, nil), "")
 		if (err == nil) != (refusal == "") || (err != nil && !strings.Contains(err.Error(), refusal)) {
 			t.Errorf("%s: error %v, want %q", line, err, refusal)
 		}

@@ -43,7 +43,27 @@ func (r accessRequest) plan(current *effect.State, credential []string) ([]wante
 	if err := r.checkUser(current, steps, credential); err != nil {
 		return nil, err
 	}
-	return steps, r.checkOwnRoleHasNoMore(current)
+	if err := checkRoleHasNoMore(current, r.own); err != nil {
+		return nil, err
+	}
+
+	if r.setsUpRoot(current) && r.setsPassword(current) {
+		add := &pb.AuthUserAddRequest{Name: auth.Root}
+		steps = append(steps, wanted.Step{Text: `give user "root" a password; its certificates stay valid`, Request: add})
+	}
+	return steps, nil
+}
+
+// setsUpRoot reports whether the request is for the user root that a new cluster begins with. Scripts expect to add that
+// user themselves, and it has no access to gain.
+func (r accessRequest) setsUpRoot(current *effect.State) bool {
+	return r.user == auth.Root && current.RootCanBeSetUp && current.AccessOf(auth.Root).Administer
+}
+
+// setsPassword reports whether the steps give the user its first password.
+func (r accessRequest) setsPassword(current *effect.State) bool {
+	isNew := current.Auth.User(r.user) == nil || r.setsUpRoot(current)
+	return isNew && (r.login == anyLogin || r.login == passwordLogin)
 }
 
 // spec returns the request in the form of apply. It keeps the login of an existing user.
@@ -51,7 +71,7 @@ func (r accessRequest) spec(current *effect.State) *wanted.State {
 	user := wanted.User{Name: r.user, Roles: r.roles}
 	if existing := current.Auth.User(r.user); existing != nil {
 		user.KeepPassword = existing.HasPassword()
-	} else if r.login == anyLogin || r.login == passwordLogin {
+	} else if r.setsPassword(current) {
 		user.Hash = "masked" // the real request has the password instead
 	}
 
@@ -75,7 +95,7 @@ func (r accessRequest) checkRolesExist(current *effect.State) error {
 func (r accessRequest) checkLogin(current *effect.State, credential []string) error {
 	existing := current.Auth.User(r.user)
 	switch {
-	case existing == nil:
+	case existing == nil, r.setsUpRoot(current):
 		return nil
 	case r.login == builtInLogin && existing.HasPassword():
 		return r.exists("has a password").With(r.remainingCommands(current, nil, credential)...)
@@ -89,25 +109,20 @@ func (r accessRequest) checkLogin(current *effect.State, credential []string) er
 
 // checkOwnRoleUnshared refuses steps that would change the access of other users.
 func (r accessRequest) checkOwnRoleUnshared(current *effect.State, steps []wanted.Step) error {
-	others := otherUsersOfOwnRole(current, r.user)
-	if len(others) == 0 || !slices.ContainsFunc(steps, changesRole) {
-		return nil
-	}
-
-	refusal := problem.New("role-shared", "role %q has other permissions, and changing it would affect %s", ownRole(r.user), userList(others))
-	return refusal.With(problem.Do("choose another name, or grant existing roles with --role instead of prefixes"))
+	remedy := problem.Do("choose another name, or grant existing roles with --role instead of prefixes")
+	return checkRoleUnshared(ownRole(r.user), otherUsersOfOwnRole(current, r.user), steps, remedy)
 }
 
 // checkUser accepts an existing user who has exactly the requested access, or nothing with which to use any.
 func (r accessRequest) checkUser(current *effect.State, steps []wanted.Step, credential []string) error {
 	existing := current.Auth.User(r.user)
-	if existing == nil {
+	if existing == nil || r.setsUpRoot(current) {
 		return nil
 	}
 
 	roles := existing.Roles()
 	hasOtherRole := slices.ContainsFunc(roles, func(role string) bool { return !slices.Contains(r.roles, role) })
-	equal := len(steps) == 0 && !hasOtherRole && !r.ownRoleHasMore(current)
+	equal := len(steps) == 0 && !hasOtherRole && !roleHasMore(current, r.own)
 	credentials := current.CredentialsOf(r.user)
 	if existing.HasPassword() { // whoever knows it is not necessarily the one who is to get the access
 		credentials = append(credentials, passwordOf(current))
@@ -175,35 +190,6 @@ func keepExisting(role *auth.Role, grant *pb.AuthRoleGrantPermissionRequest) pro
 	return both
 }
 
-// checkOwnRoleHasNoMore refuses a role that is left from an earlier user of the same name.
-func (r accessRequest) checkOwnRoleHasNoMore(current *effect.State) error {
-	if !r.ownRoleHasMore(current) {
-		return nil
-	}
-
-	role := r.own.Name
-	refusal := problem.New("role-exists", "role %q already exists, and allows more than you specified", role)
-	refusal = refusal.With(problem.Do("to see what it allows").Run("role", "get", role))
-	if len(current.UsersOf(role)) == 0 {
-		refusal = refusal.With(problem.Do("no user has that role. To delete it, before you repeat the command").Run("role", "delete", role))
-	}
-	return refusal
-}
-
-// ownRoleHasMore reports whether the user's own role exists, and has something that the steps would not replace.
-func (r accessRequest) ownRoleHasMore(current *effect.State) bool {
-	if r.own == nil || current.Auth.Role(r.own.Name) == nil {
-		return false
-	}
-
-	role := current.Auth.Role(r.own.Name)
-	isOtherPermission := func(p *authpb.Permission) bool {
-		return !slices.ContainsFunc(r.own.Permissions, func(requested *authpb.Permission) bool { return sameKeys(p, requested) })
-	}
-	isOtherRight := func(right string) bool { return !slices.Contains(r.own.Rights, right) }
-	return slices.ContainsFunc(role.Permissions(), isOtherPermission) || slices.ContainsFunc(role.Rights(), isOtherRight)
-}
-
 func (r accessRequest) exists(state string) problem.Problem {
 	refusal := problem.New("user-exists", "nothing was changed: user %q already exists, and %s", r.user, state)
 	return refusal.With(problem.Do("for a new user, choose another name"))
@@ -211,26 +197,6 @@ func (r accessRequest) exists(state string) problem.Problem {
 
 func otherUsersOfOwnRole(current *effect.State, user string) []string {
 	return slices.DeleteFunc(current.UsersOf(ownRole(user)), func(name string) bool { return name == user })
-}
-
-// userList names the first of some users, and counts the rest.
-func userList(users []string) string {
-	if len(users) == 1 {
-		return fmt.Sprintf("user %q", users[0])
-	}
-	return fmt.Sprintf("user %q and %d more", users[0], len(users)-1)
-}
-
-func changesRole(step wanted.Step) bool {
-	switch step.Request.(type) {
-	case *pb.AuthRoleGrantPermissionRequest, *conclavepb.GrantRightRequest:
-		return true
-	}
-	return false
-}
-
-func sameKeys(a, b *authpb.Permission) bool {
-	return slices.Equal(a.GetKey(), b.GetKey()) && slices.Equal(a.GetRangeEnd(), b.GetRangeEnd())
 }
 
 // commandOf returns the arguments of the command that sends the request of a remaining step.

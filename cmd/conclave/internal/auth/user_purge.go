@@ -35,7 +35,7 @@ func purgeUser(s *session.Session, cl *clientv3.Client, name string) error {
 	change := changeOf(steps)
 	change.Reported = []string{effect.KindCertificates}
 	err = change.Run(s, cl, func(context.Context) error {
-		runner := newStepRunner(s, cl, name)
+		runner := newStepRunner(s, cl, session.Fields{"user": name})
 		for _, step := range steps {
 			if err := runner.take(step); err != nil {
 				return err

@@ -24,12 +24,17 @@ func warnWildcard(c *cli.Context, role, key, usePrefix string) {
 	fmt.Fprintf(c.App.ErrWriter, "Warning: * is not a wildcard: the permission of role %q on %q matches only a literal *.%s\n", role, key, advice)
 }
 
+// warnRoleWildcards is warnWildcard for all permissions of a role.
+func warnRoleWildcards(c *cli.Context, role wanted.Role, usePrefix string) {
+	for _, p := range role.Permissions {
+		warnWildcard(c, role.Name, string(p.GetKey()), usePrefix)
+	}
+}
+
 // warnWildcards is warnWildcard for all permissions of a file. It also warns about its login rules.
 func warnWildcards(c *cli.Context, state *wanted.State) {
 	for _, role := range state.Roles {
-		for _, p := range role.Permissions {
-			warnWildcard(c, role.Name, string(p.GetKey()), "use prefix instead of key")
-		}
+		warnRoleWildcards(c, role, "use prefix instead of key")
 	}
 	for _, rule := range state.LoginRules {
 		for _, warning := range rule.Warnings() {

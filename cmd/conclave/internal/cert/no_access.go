@@ -22,11 +22,16 @@ import (
 // warnNoAccess warns if a certificate of a user will allow nothing, or if its context cannot renew it because of
 // contextLifetime. It is silent if the caller cannot find out. noUser reports that the user does not exist.
 func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user string, contextLifetime time.Duration) (noUser bool) {
-	if state, err := cl.AuthStatus(ctx); err != nil || !state.Enabled {
+	state, err := cl.AuthStatus(ctx)
+	if err != nil {
 		return false
 	}
 	caller, err := pb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &pb.AccessCheckRequest{})
 	if err != nil || strings.HasPrefix(caller.GetUser(), "conclave://") { // --client-cert-user uri: users have other names
+		return false
+	}
+	if !state.Enabled {
+		warnFullAccess(ctx, c, cl, user)
 		return false
 	}
 	if own, err := client.GrantsOf(ctx, cl, caller.GetUser()); err != nil || !own.Root {
@@ -36,8 +41,8 @@ func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user
 	const prefix = "the certificate will give no access to keys, because user %q "
 	switch grants, err := client.GrantsOf(ctx, cl, user); {
 	case errors.Is(err, rpctypes.ErrUserNotFound):
-		session.Warn(c, fmt.Sprintf(prefix+"does not exist. It can read metrics; if it needs keys too, run: conclave user add %s --no-password",
-			user, term.ShellQuote(user)))
+		session.Warn(c, fmt.Sprintf(prefix+"does not exist. It can only connect, and read /health, /version and /metrics. "+
+			"To give it access, run: conclave user add %s --no-password --readwrite PREFIX", user, term.ShellQuote(user)))
 		return true
 	case err == nil && grants.None():
 		session.Warn(c, fmt.Sprintf(prefix+"has no permissions; to grant a role, run: conclave user grant-role %s ROLE",
@@ -46,6 +51,14 @@ func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user
 		session.Warn(c, "the context cannot renew this certificate: "+client.LongLifetimeRule)
 	}
 	return false
+}
+
+// warnFullAccess says what a certificate without a user can do while authentication is disabled.
+func warnFullAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user string) {
+	if _, err := cl.UserGet(ctx, user); errors.Is(err, rpctypes.ErrUserNotFound) && user != auth.Root {
+		session.Warn(c, fmt.Sprintf("the certificate will give full access, because authentication is disabled. "+
+			"After conclave auth enable, it will give no access to keys, because user %q does not exist", user))
+	}
 }
 
 // contextLifetime returns --lifetime if the certificate is for a context, and otherwise 0.

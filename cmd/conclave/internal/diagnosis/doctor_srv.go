@@ -29,8 +29,8 @@ func (p *doctorTarget) srv() (found probe.SRV) {
 	return cmp.Or(found, p.givenSRV)
 }
 
-// examine runs the checks of package doctor, and then those of the SRV records and the passwords, with the
-// reports that arrived in time.
+// examine runs the checks of package doctor, and then those of the SRV records, authentication and the
+// passwords, with the reports that arrived in time.
 func (p *doctorTarget) examine(ctx context.Context) []doctor.Result {
 	var arrived atomic.Value
 	recording := p.Patient
@@ -45,6 +45,9 @@ func (p *doctorTarget) examine(ctx context.Context) []doctor.Result {
 	if r, applies := p.srv().Check(ctx, reports); applies {
 		afterGroup := slices.IndexFunc(results, func(other doctor.Result) bool { return other.Group != r.Group })
 		results = slices.Insert(results, afterGroup, r)
+	}
+	if r, applies := checkAuthentication(reports); applies {
+		results = append(results, r)
 	}
 	return append(results, p.checkPasswords(ctx, reports))
 }

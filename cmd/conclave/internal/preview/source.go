@@ -20,6 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/auth/effect"
 	"github.com/conclave-kv/conclave/client"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -110,8 +111,21 @@ func (from source) state(ctx context.Context) (*effect.State, error) {
 
 	current := &effect.State{Now: time.Now().Unix(), PasswordsUnknown: onlyEtcdAPI}
 	current.NoInventory = from.readInventory(ctx, current)
-	current.Auth, err = effect.ViewOf(list)
+	if current.Auth, err = effect.ViewOf(list); err != nil {
+		return nil, err
+	}
+
+	current.RootCanBeSetUp, err = from.rootCanBeSetUp(ctx, current)
 	return current, err
+}
+
+// rootCanBeSetUp finds State.RootCanBeSetUp, which depends on the cluster's feature level.
+func (from source) rootCanBeSetUp(ctx context.Context, current *effect.State) (bool, error) {
+	if current.NoInventory != nil || !current.Auth.IsRootWithoutPassword(auth.Root) {
+		return false, nil
+	}
+	levels, err := call(ctx, from, pb.NewUpgradeClient(from.cl.ActiveConnection()).Status, &pb.UpgradeStatusRequest{})
+	return levels.GetLevel() >= feature.RootSetUp, err
 }
 
 // Inventory is State without the users and roles.

@@ -20,6 +20,10 @@ admin infra0 auth disable
 admin infra0 role add app
 [ "$(on infra0 conclave user list)" = root ]
 [[ $(on infra0 conclave member list -w json) == '{'*'}' ]]
+admin infra0 defrag
+admin infra0 alarm list
+admin infra0 limits list
+admin infra0 endpoint health --cluster
 admin infra0 cert list | lacks 'client, '
 ls "$HOSTS/infra0/lib/conclave/pki" | lacks local-
 tail -n +$((logged + 1)) "$HOSTS/infra0.log" | lacks 'rejected connection on client'
