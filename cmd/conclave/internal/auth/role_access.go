@@ -56,8 +56,8 @@ func parseRole(c *cli.Context) (role *wanted.Role, err error) {
 	}
 
 	for _, right := range valuesOf(c, "right") {
-		if err := auth.CheckRight(right); err != nil {
-			return nil, fmt.Errorf("--right %q: %w", right, err)
+		if err := checkRight(right); err != nil {
+			return nil, fmt.Errorf("--right %w", err)
 		}
 		if slices.Contains(role.Rights, right) {
 			continue
