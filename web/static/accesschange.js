@@ -61,12 +61,14 @@ export async function changePassword(user) {
 
 // giveRoles changes which roles a user has.
 export async function giveRoles(access, user) {
-  const had = user.roles ?? [], boxes = access.roles.map(r => h('input', {type: 'checkbox', value: r.name, checked: had.includes(r.name)}));
+  const had = user.roles ?? [];
+  const names = new Set([...access.roles.map(r => r.name), 'root']); // root can be granted without a role object
+  const boxes = [...names].map(name => h('input', {type: 'checkbox', value: name, checked: had.includes(name)}));
   const chosen = () => boxes.filter(b => b.checked).map(b => b.value);
   const steps = () => [...chosen().filter(r => !had.includes(r)).map(r => ['grant', r]), ...had.filter(r => !chosen().includes(r)).map(r => ['revoke', r])];
   const request = (verb, role) => verb === 'grant' ? {user: user.name, role} : {name: user.name, role};
   const sure = await ask('Update roles', h('fieldset', null, h('legend', null, 'Roles of ' + user.name),
-    boxes.map(b => h('label', {class: 'choice'}, b, ' ', b.value)), boxes.length === 0 && h('p', {class: 'empty'}, 'There are no roles yet.')),
+    boxes.map(b => h('label', {class: 'choice'}, b, ' ', b.value))),
   () => ({ready: steps().length > 0, changes: steps().map(([verb, role]) => ({['user_' + verb + '_role']: request(verb, role)})),
     line: steps().length === 0 ? 'conclave user get ' + quote(user.name) :
       steps().map(([verb, r]) => 'conclave user ' + verb + '-role ' + quote(user.name) + ' ' + quote(r))}));

@@ -108,3 +108,16 @@ func TestAuditLog_byKey(t *testing.T) {
 	none := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	sharedBrowser(t).open(t, none.url+"/console/#audit").awaitText("has no readable audit log")
 }
+
+// A new cluster has no object for the role root. Editing a user's other roles must not revoke it.
+func TestAccess_rootWithoutRoleObject(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	m.withReaders()
+	m.run("user", "grant-role", "alice", "root")
+	p := sharedBrowser(t).open(t, m.url+"/console/#access")
+
+	p.click("button", "edit roles of alice")
+	p.click("checkbox", "readers")
+	p.awaitElementText("dialog .command code", "conclave --endpoints "+m.url+" user revoke-role alice readers")
+	p.assertNoErrors()
+}

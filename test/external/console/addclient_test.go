@@ -48,6 +48,7 @@ func TestAddClient_byKeyboard(t *testing.T) {
 	}
 	p.awaitText(strings.Split(effects, "\n")...)
 
+	p.tabTo("root")
 	p.do(chromedp.KeyEvent("\t7")) // a lifetime of 7 days
 	p.awaitText("token always expires after 30 minutes")
 
