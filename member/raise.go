@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -52,15 +51,24 @@ func (m *Member) raiseRequests(view *fsm.View, level uint32) []proposal.Request 
 
 // raiseTarget returns the level for a cluster that is below feature.OldestServed. A cluster that has served stops
 // there, so that its members can go back to the previous release. A new, restored or recovered one continues to newest,
-// unless one of its members is known to run the previous release.
+// unless a member has itself reported a lower level, in the log or in a hello.
 func raiseTarget(view *fsm.View, peers []mesh.PeerStatus, newest uint32) uint32 {
-	hasServed := view.ClusterVersion != ""
-	inLog := slices.ContainsFunc(view.Members.All(), func(e fsm.Member) bool { return e.Started() && e.Level == feature.OldestServed })
-	inHello := slices.ContainsFunc(peers, func(p mesh.PeerStatus) bool { return p.Level == feature.OldestServed })
-	if hasServed || inLog || inHello {
+	if view.ClusterVersion != "" {
 		return feature.OldestServed
 	}
-	return newest
+
+	level := newest
+	for _, e := range view.Members.All() {
+		if e.Started() && e.Level >= feature.OldestServed {
+			level = min(level, e.Level)
+		}
+	}
+	for _, p := range peers {
+		if p.Level >= feature.OldestServed {
+			level = min(level, p.Level)
+		}
+	}
+	return level
 }
 
 // followsPreviousRelease reports whether the leader is one that does not raise the level while a member is absent.
