@@ -39,11 +39,11 @@ func TestCertificates_byHand(t *testing.T) {
 		t.Run("etcd", func(t *testing.T) {
 			testkit.SkipSlow(t, "tests only etcd and cfssl, which takes a minute to build")
 			t.Parallel()
-			etcdSteps = newOperator(t, toolPath(t, "etcd"), "ops").run("etcd")
+			etcdSteps = newOperator(t, toolPath(t, "etcd"), "ops/admin").run("etcd")
 		})
 		t.Run("conclave", func(t *testing.T) {
 			t.Parallel()
-			conclaveSteps = newOperator(t, conclave, "m1/admin").run("conclave")
+			conclaveSteps = newOperator(t, conclave, "m1/admin/root").run("conclave")
 		})
 	})
 	if t.Failed() || len(etcdSteps) != len(conclaveSteps) { // only one system has run
@@ -115,7 +115,7 @@ type operator struct {
 	t       *testing.T
 	program string
 	dir     string
-	admin   string // directory of the certificate used to query members
+	admin   string // the certificate used to query members, without .pem
 	address map[string]string
 	client  string // port
 	running map[string]*process
@@ -276,11 +276,11 @@ func (o *operator) awaitHealthy() {
 	for _, p := range o.running {
 		p.AwaitOutput(serveTimeout, "ready to serve client requests")
 	}
-	if _, err := os.Stat(filepath.Join(o.dir, o.admin, "admin.pem")); err != nil {
+	if _, err := os.Stat(filepath.Join(o.dir, o.admin+".pem")); err != nil {
 		return // the operator has no certificate yet
 	}
 	for host := range o.running {
-		client := o.dial(o.admin, "admin", host)
+		client := o.dial(filepath.Dir(o.admin), filepath.Base(o.admin), host)
 		testkit.UntilNoError(o.t, serveTimeout, host+" to serve", func() error {
 			ctx, cancel := context.WithTimeout(o.t.Context(), 3*time.Second)
 			defer cancel()

@@ -34,6 +34,9 @@ func TestReleased_upgradeAndBack(t *testing.T) {
 			m.AwaitReady()
 			wantSameMemberList(g)
 		}
+		if program == conclave {
+			wantAdminRightsRefused(g.Members[0])
+		}
 		if out, err := g.Members[0].Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
 			t.Errorf("round %d: %v %s", round, err, out)
 		}
@@ -48,6 +51,7 @@ func TestReleased_upgradeAndBack(t *testing.T) {
 		t.Errorf("upgrade finish: %v %s", err, out)
 	}
 	g.Members[1].Retry("nothing to finish", conclave, "upgrade", "status")
+	g.Members[0].Run(conclave, "role", "add", "operators", "--right", "operate", "--right", "audit")
 	hostKeysAndNewCAs(t, g)
 
 	writes.Stop()
@@ -74,6 +78,16 @@ func TestReleased_upgradeAndBack(t *testing.T) {
 	g.Program = conclave
 	m.Launch()
 	m.AwaitReady()
+}
+
+// wantAdminRightsRefused checks that nobody can get a right that the previous release would not know.
+func wantAdminRightsRefused(m *member) {
+	m.Cluster.T.Helper()
+	for _, right := range []string{"operate", "audit"} {
+		if out, err := m.Ctl(conclave, "role", "add", "operators", "--right", right); err == nil || !strings.Contains(out, "upgrade finish") {
+			m.Cluster.T.Errorf("the right %s before upgrade finish: %v %s", right, err, out)
+		}
+	}
 }
 
 // awaitUpgradedMembers waits until m reports that all members support the newest feature level, in a

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -66,6 +67,8 @@ func (n subjects) explain(c *cli.Context, err error) error {
 			command = append(command, "--dry-run")
 		}
 		hint = problem.Do("%q is a role and %q a user, but the user comes first", n.user, n.role).Run(withOperands(command, n.role, n.user)...)
+	case noUser && names.callerUnknown:
+		hint = problem.Do("your own certificate names no user; use the certificate of a user with the role root")
 	case noUser:
 		hint = problem.Do("there is no user %s%s", quoteUser(n.user), typed.DidYouMean(n.user, "", names.users))
 	case noRole:
@@ -84,7 +87,10 @@ func quoteUser(name string) string {
 	return strconv.Quote(name)
 }
 
-type nameLists struct{ users, roles []string }
+type nameLists struct {
+	users, roles  []string
+	callerUnknown bool // the caller is not a user, which the server also reports as a missing user
+}
 
 // listNames returns the users and roles, or none if the caller may not list them. s may be nil.
 func listNames(s *session.Session) (names nameLists) {
@@ -94,12 +100,13 @@ func listNames(s *session.Session) (names nameLists) {
 
 	_ = s.WithClient(func(ctx context.Context, _ *session.Session, cl *clientv3.Client) error { // they only improve a message
 		users, err := cl.UserList(ctx)
+		names.callerUnknown = errors.Is(err, rpctypes.ErrUserNotFound)
 		if err != nil {
 			return err
 		}
 		roles, err := cl.RoleList(ctx)
 		if err == nil {
-			names = nameLists{users.Users, roles.Roles}
+			names = nameLists{users: users.Users, roles: roles.Roles}
 		}
 		return err
 	})

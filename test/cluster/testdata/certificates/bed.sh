@@ -21,7 +21,7 @@ on() {
 		export ETCDCTL_ENDPOINTS=$endpoints
 		# shellcheck disable=SC2154 # the scripts say who the operator is
 		if [ "$host" = "$operator" ]; then
-			export ETCDCTL_CACERT=$admin/ca.pem ETCDCTL_CERT=$admin/admin.pem ETCDCTL_KEY=$admin/admin-key.pem
+			export ETCDCTL_CACERT=${admin%/*}/ca.pem ETCDCTL_CERT=$admin.pem ETCDCTL_KEY=$admin-key.pem
 		fi
 		eval "$2"
 	)

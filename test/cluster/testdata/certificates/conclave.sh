@@ -1,12 +1,12 @@
 # The life of the certificates of a conclave of three members. The operator is on m1.
 . ./bed.sh
-operator=m1 admin=admin
+operator=m1 admin=admin/root
 
 # renewed: all clients have certificates of the newest CA, and it is the only one.
 renewed() {
 	on app 'conclave cert renew --force app.pem'
 	on app 'systemctl reload app'
-	on m1 'conclave cert renew --force admin/admin.pem'
+	on m1 'conclave cert renew --force admin/root.pem'
 	on m1 'conclave cert ca retire --yes'
 }
 
@@ -22,14 +22,14 @@ for m in m1 m2 m3; do
 	on $m 'systemctl start conclave'
 done
 ask healthy
-on m1 'conclave cert issue --profile client --cn admin --cluster-secret-file cluster.secret --data-dir data --out admin'
+on m1 'conclave cert issue root --cluster-secret-file cluster.secret --data-dir data --out admin'
 
 step 'a certificate for a client'
-on m1 'conclave cert issue --profile client --cn app --out app'
+on m1 'conclave user add app --readwrite /app/ --cert-out app'
 copy m1 app app/ca.pem app/app.pem app/app-key.pem
 ask load app
 step -
-on m1 'conclave cert issue --profile client --cn bob --out bob'
+on m1 'conclave user add bob --readwrite /bob/ --cert-out bob'
 copy m1 bob bob/ca.pem bob/bob.pem bob/bob-key.pem
 ask load bob
 
@@ -40,11 +40,6 @@ ask refused bob
 step 'another CA'
 on m1 'conclave cert ca rotate'
 renewed
-
-step -
-on m1 'conclave user add root --role root --no-password'
-for user in admin app; do on m1 "conclave user add $user --role root --no-password"; done
-on m1 'conclave auth enable'
 
 step 'an application admitted to its prefix'
 on m1 'conclave user add web --readwrite /web/ --cert-out web'

@@ -1,6 +1,6 @@
 # The life of the certificates of an etcd of three members, with cfssl. The CA is on the host ops.
 . ./bed.sh
-operator=ops admin=.
+operator=ops admin=./admin
 ca=ca1 # the one that signs; everybody trusts those in ca.pem
 
 # certify NAME PROFILE [FLAGS]: a certificate and its key.
