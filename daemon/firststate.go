@@ -31,7 +31,8 @@ func (a *attempt) prepareFirstState() (err error) {
 // built-in CA, and without a first state of its own. The instance ID does not record that, so that founders of the
 // previous release accept this one.
 func (a *attempt) beginsClosed() bool {
-	foundedEmpty := !a.host.ID.Joining && datadir.Origin(a.host.ID.Instance) == ""
+	id := a.host.ID
+	foundedEmpty := !id.Joining && id.Recovered == nil && datadir.Origin(id.Instance) == ""
 	return foundedEmpty && a.security.renewer != nil && !a.host.Adopting()
 }
 
