@@ -70,7 +70,7 @@ func (w *registryLAN) admin(h *host, args ...string) string {
 // client runs a command on the first host, with the certificate that restartAndRestore issues.
 func (w *registryLAN) client(args ...string) string {
 	w.t.Helper()
-	flags := []string{"--endpoints", w.endpoint, "--cacert", "ca.pem", "--cert", "admin.pem", "--key", "admin-key.pem"}
+	flags := []string{"--endpoints", w.endpoint, "--cacert", "ca.pem", "--cert", "root.pem", "--key", "root-key.pem"}
 	return w.run(w.hosts[0], append(flags, args...)...)
 }
 
@@ -110,7 +110,7 @@ func (w *registryLAN) restartAndRestore(procs []*process, check func(when string
 	check("after a restart")
 
 	snapshot := filepath.Join(w.dir, "snapshot.db")
-	w.admin(w.hosts[0], "cert", "issue", "admin")
+	w.admin(w.hosts[0], "cert", "issue", "root")
 	w.client("put", "key", "saved")
 	w.client("snapshot", "save", snapshot)
 	w.client("put", "key", "lost")

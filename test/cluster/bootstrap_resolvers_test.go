@@ -102,7 +102,7 @@ func (c *srvCluster) restartWithoutDNS(server string) {
 	c.startMembers(c.members...)
 	c.awaitServing("with silent name servers", c.members...)
 	c.awaitStatusText("during the outage", server+":53", c.hub,
-		"--discovery-srv", "example.com", "--cacert", "ca.pem", "--cert", "admin.pem", "--key", "admin-key.pem")
+		"--discovery-srv", "example.com", "--cacert", "ca.pem", "--cert", "root.pem", "--key", "root-key.pem")
 
 	// The members start with remembered addresses that are all wrong, and must recover without a restart.
 	c.killMembers()

@@ -57,6 +57,8 @@ func TestRenew_mountedFiles(t *testing.T) {
 	}
 	g := start(t, 1, true)
 	m := g.Members[0]
+	m.Retry("", conclave, "role", "add", "renewer", "--right", "renew")
+	m.Run(conclave, "user", "add", "alice", "--no-password", "--role", "renewer")
 	m.Retry("wrote", conclave, "cert", "issue", "alice", "--out", "alice")
 	m.Run(conclave, "cert", "ca", "rotate")
 
@@ -81,6 +83,8 @@ func TestRenew_immutableCAFile(t *testing.T) {
 	g := newGroupOnDisk(t, 1, true)
 	g.Launch()
 	m := g.Members[0]
+	m.Retry("", conclave, "role", "add", "renewer", "--right", "renew")
+	m.Run(conclave, "user", "add", "alice", "--no-password", "--role", "renewer")
 	m.Retry("wrote", conclave, "cert", "issue", "alice", "--out", "alice")
 	m.Run(conclave, "cert", "ca", "rotate")
 

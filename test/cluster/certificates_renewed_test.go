@@ -21,6 +21,7 @@ func TestRenewed_etcdctlUnderLoad(t *testing.T) {
 	g := start(t, 1, true)
 	m := g.Members[0]
 	admin := g.Certificate()
+	m.Run(conclave, "user", "add", "app", "--no-password", "--role", "root")
 	m.Run(conclave, "cert", "issue", "--profile", "client", "--cn", "app", "--lifetime", "9s", "--out", "app")
 	ca := filepath.Join(admin, "ca.pem")
 	renewal := launch(t, "renewal", g.Dir, conclave, "--endpoints", m.ClientURL(), "cert", "renew", "app/app.pem", "--daemon")

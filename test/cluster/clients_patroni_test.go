@@ -33,16 +33,14 @@ func (b *patroniFixture) admin(line ...string) {
 func newPatroniFixture(t *testing.T, enabled bool) *patroniFixture {
 	t.Helper()
 	b := &patroniFixture{group: start(t, 3, true), authEnabled: enabled}
-	// The certificate of these tests is admin's.
 	for _, line := range []string{
-		"user add root --no-password", "user grant-role root root", "user add admin --no-password", "user grant-role admin root",
 		"role add databases", "role grant-permission databases --prefix readwrite /service/",
 		"user add patroni --no-password", "user grant-role patroni databases",
 	} {
 		b.admin(strings.Fields(line)...)
 	}
-	if enabled {
-		b.admin("auth", "enable")
+	if !enabled {
+		b.admin("auth", "disable")
 	}
 
 	dir := filepath.Join(b.group.Dir, "patroni")

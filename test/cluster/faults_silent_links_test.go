@@ -46,9 +46,9 @@ func newLANCluster(t *testing.T, clientPort func(i int) string) *lanCluster {
 	}
 
 	home := w.hosts[0].home
-	mustRun(t, home, conclave, "cert", "issue", "--profile", "client", "--cn", "admin", "--cluster-secret-file", secret,
+	mustRun(t, home, conclave, "cert", "issue", "--profile", "client", "--cn", "root", "--cluster-secret-file", secret,
 		"--data-dir", filepath.Join(home, "default.conclave"))
-	w.credentials = []string{"--cacert", filepath.Join(home, "ca.pem"), "--cert", filepath.Join(home, "admin.pem"), "--key", filepath.Join(home, "admin-key.pem")}
+	w.credentials = []string{"--cacert", filepath.Join(home, "ca.pem"), "--cert", filepath.Join(home, "root.pem"), "--key", filepath.Join(home, "root-key.pem")}
 	return w
 }
 

@@ -168,10 +168,10 @@ func (f *fleet) awaitFormed() {
 		f.procs[h].AwaitOutput(fleetTimeout, "serving client traffic securely")
 	}
 
-	mustRun(f.t, f.hub.home, conclave, "cert", "issue", "admin", "--cluster-secret-file", f.secret, "--data-dir", f.listed[0].dataDir())
+	mustRun(f.t, f.hub.home, conclave, "cert", "issue", "root", "--cluster-secret-file", f.secret, "--data-dir", f.listed[0].dataDir())
 	file := func(name string) string { return filepath.Join(f.hub.home, name) }
 	config, err := clientv3.NewClientConfig(&clientv3.ConfigSpec{
-		Secure: &clientv3.SecureConfig{Cert: file("admin.pem"), Key: file("admin-key.pem"), Cacert: file("ca.pem")},
+		Secure: &clientv3.SecureConfig{Cert: file("root.pem"), Key: file("root-key.pem"), Cacert: file("ca.pem")},
 		// Without pings, a client never notices that a host has lost power.
 		KeepAliveTime: 10 * time.Second, KeepAliveTimeout: 2 * time.Second,
 	}, zap.NewNop())

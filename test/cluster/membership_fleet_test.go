@@ -29,7 +29,7 @@ func (f *fleet) form() {
 // resize runs the only operator command that autopilot needs.
 func (f *fleet) resize(size string) {
 	f.t.Helper()
-	mustRun(f.t, f.hub.home, f.hub.command(conclave, "--endpoints", "https://"+fleetName+":2379", "--cacert", "ca.pem", "--cert", "admin.pem", "--key", "admin-key.pem",
+	mustRun(f.t, f.hub.home, f.hub.command(conclave, "--endpoints", "https://"+fleetName+":2379", "--cacert", "ca.pem", "--cert", "root.pem", "--key", "root-key.pem",
 		"member", "resize", size, "--wait", "2m")...)
 }
 

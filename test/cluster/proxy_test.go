@@ -198,9 +198,8 @@ func TestProxy_certificate(t *testing.T) {
 	t.Parallel()
 	g := start(t, 1, true)
 	client := dialAt(t, clientv3.Config{}, startProxy(g, "grpc-proxy", g.ClientFlags()...))
-	for _, args := range [][]string{{"user", "add", "admin", "--no-password"}, {"user", "grant-role", "admin", "root"}, {"user", "add", "root:right"}, {"user", "grant-role", "root", "root"}} {
-		g.Members[0].Run(conclave, args...)
-	}
+
+	g.Members[0].Run(conclave, "auth", "disable")
 	if _, err := client.Put(t.Context(), "k", "1"); err != nil {
 		t.Fatal(err)
 	}

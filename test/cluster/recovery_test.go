@@ -66,9 +66,6 @@ func TestRecovery_rows(t *testing.T) {
 }
 
 func lostClientCertificates(s *site) {
-	s.retry("root", "user", "add", "root", "--no-password")
-	s.retry("root", "user", "grant-role", "root", "root")
-	s.retry("root", "auth", "enable")
 	s.issue("root", "--host-key-file", hostKeyOf(s.Members[0]))
 	s.awaitAccess("root")
 }
@@ -80,6 +77,7 @@ func lostSecret(s *site) {
 	s.awaitDiagnosis(flags, "failed", "cluster-secret", "is stale")
 	s.installSecret(m, secret)
 	s.awaitDiagnosis(flags, "ok", "cluster-secret", "current")
+	s.retry("root", "user", "add", "alice", "--no-password", "--role", "root")
 	s.issue("alice", flags...)
 	s.awaitAccess("alice")
 }
@@ -206,6 +204,7 @@ func lostAllHosts(s *site) {
 	s.bootAll()
 	s.awaitAccess("root")
 
+	s.retry("root", "user", "add", "alice", "--no-password", "--role", "root")
 	s.issue("alice", "--recovery-key-file", "recovery.key")
 	s.awaitAccess("alice")
 	s.rotateSecret()

@@ -42,6 +42,8 @@ func confirmsRenewals(t *testing.T, program string) {
 		wantContains(t, "the renewal of "+user, out, "Error: cannot renew", reason)
 	}
 
+	first.Run(conclave, "user", "add", "alice", "--no-password")
+	first.Run(conclave, "user", "grant-role", "alice", "root")
 	for _, user := range []string{"alice", "bob", "mallory"} {
 		first.Retry("wrote", conclave, "cert", "issue", user, "--out", user)
 	}

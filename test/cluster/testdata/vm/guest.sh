@@ -15,8 +15,8 @@ said 'Error: --cluster-secret-file /etc/conclave/cluster.secret: no such file; i
 conclave cluster-secret new --out /etc/conclave/cluster.secret
 systemctl start conclave
 said 'serving client traffic securely'
-conclave cert issue --profile client --cn admin --out /root --cluster-secret-file /etc/conclave/cluster.secret --data-dir /var/lib/conclave
-ctl='conclave --command-timeout 60s --cacert /root/ca.pem --cert /root/admin.pem --key /root/admin-key.pem'
+conclave cert issue --profile client --cn root --out /root --cluster-secret-file /etc/conclave/cluster.secret --data-dir /var/lib/conclave
+ctl='conclave --command-timeout 60s --cacert /root/ca.pem --cert /root/root.pem --key /root/root-key.pem'
 $ctl put greeting hello
 
 # The backup by its timer's service.
