@@ -37,7 +37,7 @@ func doctorCommand() *cli.Command {
 			"or the member on this host. With both server flags and --endpoints, it does both. Together with --cacert, --cert or --user,\n" +
 			"--discovery-srv or --discovery-dns locates the endpoints.\n" +
 			"With etcd's settings and beside a running etcd, it lists what would stop the switch to conclave.\n" +
-			"With the endpoints and a user who has the role root, it also names the users whose password is empty.\n" +
+			"As root on a member's host, or with the endpoints and the role root, it also names the users whose password is empty.\n" +
 			"On a terminal, it prints only what needs attention, the likely cause first.\n" +
 			"The command changes nothing. The exit code is 1 if a check failed or could not run (unknown).",
 		Flags: append([]cli.Flag{
@@ -55,7 +55,8 @@ type doctorTarget struct {
 	settings *settings.Settings // nil: no server settings
 	host     *probe.Prober      // nil: likewise
 	client   *session.Session   // nil: no endpoints are queried
-	givenSRV probe.SRV          // from the flags, which a session with endpoints ignores
+	command  *cli.Context
+	givenSRV probe.SRV // from the flags, which a session with endpoints ignores
 }
 
 func runDoctor(c *cli.Context) error {
@@ -121,7 +122,7 @@ func newDoctorTarget(ctx context.Context, c *cli.Context) (*doctorTarget, error)
 		return nil, err
 	}
 
-	p := &doctorTarget{givenSRV: srvFlags(c)}
+	p := &doctorTarget{command: c, givenSRV: srvFlags(c)}
 	if server != nil {
 		server.UseDefaultSecret(daemon.DefaultClusterSecretFile)
 		p.settings = server

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/conclave-kv/conclave/client"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -41,10 +42,21 @@ func (p *doctorTarget) checkPasswords(ctx context.Context, reports []doctor.Memb
 	case serving[0].Raft.GetAuthDisabled():
 		return passwordResult(nil, rpctypes.ErrGRPCAuthNotEnabled)
 	case p.client == nil:
-		return passwordsUnchecked(doctor.Skipped, "it requires --endpoints or --context, and a user with the role root")
+		return p.checkPasswordsOnHost(ctx)
 	}
 
-	return passwordResult(p.queryPasswords(ctx, serving[0].At))
+	return passwordResult(queryPasswords(ctx, p.client, serving[0].At))
+}
+
+// checkPasswordsOnHost queries this host's member as root, if the caller can read its keys.
+func (p *doctorTarget) checkPasswordsOnHost(ctx context.Context) doctor.Result {
+	s := &session.Session{CLI: p.command, Options: client.Options{DialTimeout: doctorTimeout, CommandTimeout: doctorTimeout}}
+	hasAccess := !p.Elsewhere && s.UseMember(p.settings.Config) == nil && len(s.Endpoints) > 0
+	if !hasAccess || !isServingVoter(raftReport(s, s.Endpoints[0]).Report) {
+		return passwordsUnchecked(doctor.Skipped,
+			"it requires root on the host of a serving voter with the built-in CA, or --endpoints or --context and a user with the role root")
+	}
+	return passwordResult(queryPasswords(ctx, s, s.Endpoints[0]))
 }
 
 func isServingVoter(r *conclavepb.RaftReport) bool {
@@ -52,14 +64,14 @@ func isServingVoter(r *conclavepb.RaftReport) bool {
 	return r.GetReady() && r.GetLeader() != "" && slices.ContainsFunc(r.GetMembership().GetServers(), votes)
 }
 
-func (p *doctorTarget) queryPasswords(ctx context.Context, endpoint string) (*conclavepb.EmptyPasswordsResponse, error) {
-	cl, err := p.client.ConnectTo([]string{endpoint})
+func queryPasswords(ctx context.Context, s *session.Session, endpoint string) (*conclavepb.EmptyPasswordsResponse, error) {
+	cl, err := s.ConnectTo([]string{endpoint})
 	if err != nil {
 		return nil, err
 	}
 	defer cl.Close() //nolint:errcheck // no further requests
 
-	ctx, cancel := context.WithTimeout(ctx, p.client.CommandTimeout+passwordScanTime)
+	ctx, cancel := context.WithTimeout(ctx, s.CommandTimeout+passwordScanTime)
 	defer cancel()
 	return conclavepb.NewAccessClient(cl.ActiveConnection()).EmptyPasswords(ctx, &conclavepb.EmptyPasswordsRequest{})
 }

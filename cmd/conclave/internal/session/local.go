@@ -32,7 +32,16 @@ func (s *Session) UseLocalMember() error {
 		return nil
 	}
 	cfg, ok := localSettings(s.CLI)
-	if !ok || (cfg.ClientTLS.Given() && !cfg.AdoptCA) {
+	if !ok {
+		return nil
+	}
+	return s.UseMember(cfg)
+}
+
+// UseMember is UseLocalMember for a caller that has the member's settings, and ignores the client's. It leaves the
+// session as it is if that member does not run with the built-in CA.
+func (s *Session) UseMember(cfg daemon.Config) error {
+	if cfg.ClientTLS.Given() && !cfg.AdoptCA {
 		return nil
 	}
 	urls := host.LocalMember(cfg.DataDir)
