@@ -171,7 +171,7 @@ var rules = map[string]rule{
 	// The caller learns what all clients write.
 	conclavepb.Relay_Serve_FullMethodName: {level: rootOnly},
 	// The response shows how many requests each member receives.
-	conclavepb.Audit_Anchors_FullMethodName: {level: rootOnly},
+	conclavepb.Audit_Anchors_FullMethodName: {level: rootOnly, privileges: []string{Audit}},
 	// The response shows every user's activity, including keys.
 	conclavepb.Audit_Records_FullMethodName: {level: rootOnly, privileges: []string{Audit}},
 	conclavepb.Audit_Search_FullMethodName:  {level: rootOnly, privileges: []string{Audit}},

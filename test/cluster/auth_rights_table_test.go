@@ -146,7 +146,7 @@ var rightsTable = []rightsRow{
 
 	{method: "Audit/Records", allowed: auditors},
 	{method: "Audit/Search", allowed: auditors},
-	{method: "Audit/Anchors"},
+	{method: "Audit/Anchors", allowed: auditors},
 
 	{method: "Debug/Raft", allowed: everyHolder},
 	{method: "Debug/Watches", request: `{"all": true}`, allowed: operators},

@@ -67,6 +67,7 @@ var requirements = map[string]requirement{
 	"top":           {delegated: []string{auth.Operate}},
 
 	"audit search":    {delegated: []string{auth.Audit}},
+	"audit verify":    {delegated: []string{auth.Audit}},
 	"auth export":     {delegated: []string{auth.Audit}},
 	"auth who-can":    {delegated: []string{auth.Audit}},
 	"cert list":       {delegated: []string{auth.Audit}},
@@ -94,7 +95,6 @@ var requirements = map[string]requirement{
 	},
 
 	"alarm list":         {anyone: true},
-	"audit verify":       {anyone: true},
 	"auth status":        {anyone: true},
 	"cert ca import":     {anyone: true},
 	"cert ca init":       {anyone: true},
