@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,6 +26,7 @@ const password = "secret"
 type migration struct {
 	t       *testing.T
 	options follow.Options
+	stderr  *os.File // of the replicator
 	source  *clientv3.Client
 	cluster *clientv3.Client // with root's certificate, which the replicator uses too
 }
@@ -31,11 +35,15 @@ func newMigration(t *testing.T) *migration {
 	testcluster.RealTime(t, "the replicator opens its own sockets")
 	from := testcluster.Start(t, 1, testcluster.Options{})
 	to := testcluster.Start(t, 1, testcluster.Options{Secure: true, Closed: true})
-	m := &migration{t: t, options: follow.Options{
+	stderr, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
+	testkit.Must(t, err)
+	t.Cleanup(func() { stderr.Close() })
+
+	m := &migration{t: t, stderr: stderr, options: follow.Options{
 		Source:  client.Options{Endpoints: from.Endpoints(), DialTimeout: time.Minute, CommandTimeout: time.Minute},
 		Cluster: client.Options{Endpoints: to.Endpoints(), DialTimeout: time.Minute, CommandTimeout: time.Minute, LocalTLS: to.ClientTLS("root")},
 		Stdout:  io.Discard,
-		Stderr:  t.Output(),
+		Stderr:  io.MultiWriter(t.Output(), stderr),
 	}}
 	m.source = m.connect(m.options.Source)
 	m.cluster = m.connect(m.options.Cluster)
@@ -99,6 +107,14 @@ func (m *migration) awaitUsers(want ...string) {
 	})
 }
 
+// warnings returns how often the replicator has said that it disabled authentication.
+func (m *migration) warnings() int {
+	m.t.Helper()
+	text, err := os.ReadFile(m.stderr.Name())
+	testkit.Must(m.t, err)
+	return strings.Count(string(text), "authentication is now disabled")
+}
+
 // cutOver ends the migration. The new cluster must then have authentication enabled, and accept root's certificate.
 func (m *migration) cutOver() {
 	m.t.Helper()
@@ -125,6 +141,9 @@ func TestRun_closedClusterFollowsClosedSource(t *testing.T) {
 			m.follow()
 			m.awaitUsers(admins...)
 			m.cutOver()
+			if n := m.warnings(); n != 0 {
+				t.Errorf("%d warnings about authentication, want none", n)
+			}
 
 			withPassword := m.options.Cluster
 			withPassword.Auth = m.options.Source.Auth
@@ -152,6 +171,9 @@ func TestRun_closedClusterFollowsOpenSource(t *testing.T) {
 	m.awaitUsers("root")
 	m.must(m.source.UserDelete(ctx, "root"))
 	m.awaitUsers()
+	if n := m.warnings(); n != 1 {
+		t.Errorf("%d warnings about authentication, want 1", n)
+	}
 
 	testkit.Must(t, follow.CutOver(ctx, m.options, true))
 	m.must(m.cluster.UserAdd(ctx, "root", password))

@@ -258,6 +258,8 @@ func (r *reconciler) syncUsers(ctx context.Context, st *conclavepb.FollowStatusR
 	callCtx, cancel := r.withTimeout(ctx)
 	defer cancel()
 
+	r.observeAuthentication(st)
+
 	// Below feature level 10, the state has no auth revision, and the cluster takes the source's as its own.
 	copied := cmp.Or(st.GetState().GetAuthRevision(), st.GetAuthRevision())
 

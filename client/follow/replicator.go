@@ -61,6 +61,7 @@ type replicator struct {
 	id              client.Identity         // of the source; set only while nothing is being sent
 	verified        verifiedSource
 	copies          atomic.Uint64 // number of the last copy that this process started
+	authEnabled     atomic.Bool   // of the new cluster, when it was last observed
 	progress        reporter
 	stderr          io.Writer
 }

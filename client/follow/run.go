@@ -96,6 +96,7 @@ func (r *replicator) advanceOn(ctx context.Context, w *source.Watch) error {
 		if st, err = r.status(ctx); err != nil {
 			return err
 		}
+		r.observeAuthentication(st)
 	}
 
 	// The source may have been replaced since the last connection. Replicate nothing from it, and
@@ -121,6 +122,8 @@ func (r *replicator) startFollowing(ctx context.Context) (*conclavepb.FollowStat
 	if err != nil {
 		return nil, err
 	}
+	r.observeAuthentication(st)
+
 	if _, err := r.checkSource(ctx, st); err != nil {
 		return nil, err
 	}
@@ -134,6 +137,15 @@ func (r *replicator) startFollowing(ctx context.Context) (*conclavepb.FollowStat
 		r.progress.printf("Replicating from %s (%v)", &r.from, r.id)
 	}
 	return r.proposeStep(ctx, &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Begin{Begin: &conclavepb.FollowBegin{Name: r.from.String(), Incarnation: r.id.Incarnation}}})
+}
+
+// observeAuthentication warns if the new cluster's authentication was disabled since the previous call.
+func (r *replicator) observeAuthentication(st *conclavepb.FollowStatusResponse) {
+	wasEnabled := r.authEnabled.Swap(st.GetAuthEnabled())
+	if wasEnabled && !st.GetAuthEnabled() {
+		r.progress.fprintf(r.stderr, "Warning: authentication is now disabled on %s, as it is on the source: "+
+			"any client that can connect has full access; enable it after the cutover", &r.to)
+	}
 }
 
 func (r *replicator) rejectSameCluster(ctx context.Context, st *conclavepb.FollowStatusResponse) error {
