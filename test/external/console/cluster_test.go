@@ -172,7 +172,7 @@ func TestSizes_sameAsCommandLine(t *testing.T) {
 func TestCluster_narrow(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	p := openWithOverview(t, m, `overview.status.reasons = Array.from({length: 40}, (_, i) =>
-		({code: 'member-unreachable', health: 'degraded', message: 'x'.repeat(i) + '=https://192.168.100.200:23790'}))`)
+		({condition: {code: 'member-unreachable', severity: 'degraded', message: 'x'.repeat(i) + '=https://192.168.100.200:23790'}}))`)
 	p.do(chromedp.EmulateViewport(phoneWidth, 800))
 	p.awaitText("192.168.100.200")
 
