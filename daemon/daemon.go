@@ -80,11 +80,11 @@ func (d *Daemon) Ready() <-chan struct{} { return d.ready }
 
 // Started returns a channel that is closed once a supervisor can stop waiting for the start: when Ready is closed,
 // or when the leader has confirmed this host as a standby, which may never serve clients. For a learner under
-// autopilot, it stays open after Ready while the cluster has fewer voters than its target size.
+// autopilot, it stays open after Ready while the cluster has fewer running voters than its target size.
 func (d *Daemon) Started() <-chan struct{} { return d.started }
 
 // WaitingForVote describes why Started is still open although clients are served, in words for people. At any other
-// time it returns "". It is safe for concurrent use.
+// time it returns "". It is safe for concurrent use, and may wait briefly for other members.
 func (d *Daemon) WaitingForVote() string {
 	a := d.current.Load()
 	if !a.isReady() || wait.IsClosed(d.started) {

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
@@ -48,36 +49,45 @@ func (a *attempt) awaitVote(ctx context.Context) {
 	}
 }
 
-// missingVote says why this member's start is not complete although it serves, or returns "".
+// missingVote says why this member's start is not complete although it serves, or returns "". It asks the other
+// members about a voter to which this one has no connection.
 func (a *attempt) missingVote() string {
 	if !a.host.Config.Autopilot {
 		return ""
 	}
 
 	view := a.machine.View()
-	return missingVote(view.Members.All(), a.host.ID.MemberID, view.Members.Size())
+	alive := func(id uint64) bool { return a.member.Alive(a.ctx, id) }
+	return missingVote(view.Members.All(), a.host.ID.MemberID, view.Members.Size(), alive)
 }
 
-// missingVote counts the voters as autopilot does, so that no learner waits for a promotion that is not due.
-func missingVote(members []fsm.Member, self uint64, target int) string {
-	voters := 0
-	isMember := false
+// missingVote counts the voters as autopilot does, so that no learner waits for a promotion that is not due. A voter
+// that is down does not count: either it returns, or autopilot gives its vote to a learner.
+func missingVote(members []fsm.Member, self uint64, target int, alive func(id uint64) bool) string {
+	i := slices.IndexFunc(members, func(m fsm.Member) bool { return m.ID == self })
+	switch {
+	case i < 0:
+		return "this member was removed from the cluster"
+	case !members[i].Learner:
+		return ""
+	}
+
+	voters, live := 0, 0
 	for _, m := range members {
-		switch {
-		case m.Learner:
-			isMember = isMember || m.ID == self
-		case m.ID == self:
-			return ""
-		default:
-			voters++
+		if m.Learner {
+			continue
+		}
+		voters++
+		if alive(m.ID) {
+			live++
 		}
 	}
 
 	switch {
-	case !isMember:
-		return "this member was removed from the cluster"
 	case voters < target:
 		return fmt.Sprintf("the cluster has %d of %d voters, and autopilot has not promoted this learner yet", voters, target)
+	case live < target:
+		return fmt.Sprintf("only %d of %d voters are running, and autopilot has not replaced the others yet", live, target)
 	}
 	return ""
 }

@@ -12,15 +12,20 @@ func TestMissingVote(t *testing.T) {
 	for name, c := range map[string]struct {
 		self   uint64
 		target int
+		down   uint64
 		want   string
 	}{
-		"a learner while a voter is missing": {3, 3, "2 of 3 voters"},
-		"a voter while another is missing":   {1, 3, ""},
-		"a standby":                          {3, 2, ""},
-		"a learner without a target size":    {3, 0, ""},
-		"a removed learner":                  {5, 2, "removed"},
+		"a learner while a voter is missing":      {self: 3, target: 3, want: "2 of 3 voters"},
+		"a learner while a voter is down":         {self: 3, target: 2, down: 1, want: "1 of 2 voters are running"},
+		"a voter while another is missing":        {self: 1, target: 3},
+		"a voter while another is down":           {self: 1, target: 2, down: 2},
+		"a standby":                               {self: 3, target: 2},
+		"a standby while another is down":         {self: 3, target: 2, down: 4},
+		"a standby while a surplus voter is down": {self: 3, target: 1, down: 2},
+		"a learner without a target size":         {self: 3, down: 1},
+		"a removed learner":                       {self: 5, target: 2, want: "removed"},
 	} {
-		got := missingVote(members, c.self, c.target)
+		got := missingVote(members, c.self, c.target, func(id uint64) bool { return id != c.down })
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

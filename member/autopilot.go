@@ -46,6 +46,9 @@ func (m *Member) proposeSize(ctx context.Context, size *conclavepb.ClusterSize) 
 // RequestJoin tells autopilot that a host asks to join. The caller has verified its identity.
 func (m *Member) RequestJoin(h autopilot.Host) { m.members.Request(h) }
 
+// Alive reports whether any member is known to be connected to the one with an ID. It may ask the others.
+func (m *Member) Alive(ctx context.Context, id uint64) bool { return m.members.Alive(ctx, id) }
+
 // reconcile runs the membership's Reconciler once its actions can be audited.
 func (m *Member) reconcile() {
 	m.awaitAuditLog()

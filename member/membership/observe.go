@@ -126,23 +126,46 @@ func hasIPHost(peerURL string) bool {
 // aliveReason returns the reason why a member may be alive: another member is connected to it, or
 // does not answer. It returns "" if no other member is connected to it.
 func (m *Manager) aliveReason(ctx context.Context, members *fsm.Members, dead uint64) string {
-	for _, e := range members.All() {
-		runningPeer := e.ID != m.cfg.ID && e.Name != "" && m.Connected(e.ID)
-		if e.ID == dead || !runningPeer {
-			continue
-		}
-		resp, err := m.host.AskConnected(ctx, e.ID, binary.BigEndian.AppendUint64(nil, dead))
-		switch {
-		case err != nil:
-			return fmt.Sprintf("cannot check whether %s is connected to it: %v", e.Name, err)
-		case len(resp) > 0:
-			return e.Name + " is still connected to it"
-		}
+	switch name, err := m.witness(ctx, members, dead); {
+	case err != nil:
+		return err.Error()
+	case name != "":
+		return name + " is still connected to it"
 	}
 	return ""
 }
 
-// AnswerConnected tells a leader whether this member is connected to another one. The answer has
+// Alive reports whether this member or another one is known to be connected to a member. Autopilot replaces no such member.
+func (m *Manager) Alive(ctx context.Context, id uint64) bool {
+	if m.Connected(id) {
+		return true
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, m.electionTimeout())
+	defer cancel()
+	name, err := m.witness(ctx, m.host.View().Members, id)
+	return err == nil && name != ""
+}
+
+// witness returns the name of another member that is connected to the one with an ID, or "".
+func (m *Manager) witness(ctx context.Context, members *fsm.Members, id uint64) (string, error) {
+	for _, e := range members.All() {
+		runningPeer := e.ID != m.cfg.ID && e.Name != "" && m.Connected(e.ID)
+		if e.ID == id || !runningPeer {
+			continue
+		}
+		resp, err := m.host.AskConnected(ctx, e.ID, binary.BigEndian.AppendUint64(nil, id))
+		switch {
+		case err != nil:
+			return "", fmt.Errorf("cannot check whether %s is connected to it: %w", e.Name, err)
+		case len(resp) > 0:
+			return e.Name, nil
+		}
+	}
+	return "", nil
+}
+
+// AnswerConnected tells a peer whether this member is connected to another one. The answer has
 // one byte for yes and none for no.
 func (m *Manager) AnswerConnected(payload []byte) ([]byte, error) {
 	if len(payload) != 8 {
