@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"context"
 	"errors"
+	"net/netip"
 )
 
 // ErrLookupPending is the error of a source that is asked in the background, until a lookup has succeeded or failed.
@@ -51,6 +52,8 @@ type Self struct {
 type Registry struct {
 	// Local reports whether the service is on loopback.
 	Local bool
+	// ReachedFrom is the address of this host in its connection to the service, or the zero value.
+	ReachedFrom netip.Addr
 	// Size is the number of initial members, and Members are those that have registered.
 	Size    int
 	Members []Peer

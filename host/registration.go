@@ -168,7 +168,7 @@ func (g registration) withOwnURLs() bootstrap.Self {
 	if earlier, ok := g.registeredAt(m.PeerURLs); addr == "" && ok && earlier.Name == m.Name {
 		return m
 	}
-	if addr = cmp.Or(addr, g.network.DefaultAddr, soleAddr(g.network.Addrs)); addr == "" {
+	if addr = cmp.Or(addr, g.addrTowardService(), g.network.DefaultAddr, soleAddr(g.network.Addrs)); addr == "" {
 		return m
 	}
 
@@ -179,7 +179,16 @@ func (g registration) withOwnURLs() bootstrap.Self {
 	return m
 }
 
-// registeredAddr returns the address under which this host has registered, or "". The default route may have
+// addrTowardService returns the address from which this host reaches the service, or "" if other hosts cannot use it.
+// The other hosts reach the service too, whereas the default route may lead to a network that they do not share.
+func (g registration) addrTowardService() string {
+	if !g.registry.ReachedFrom.IsGlobalUnicast() {
+		return ""
+	}
+	return g.registry.ReachedFrom.String()
+}
+
+// registeredAddr returns the address under which this host has registered, or "". Its routes may have
 // changed since.
 func (g registration) registeredAddr() string {
 	for _, addr := range g.network.Addrs {

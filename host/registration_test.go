@@ -60,6 +60,7 @@ func TestRegistration_defaults(t *testing.T) {
 	for name, tt := range map[string]struct {
 		flags, hostname, registered string
 		unrouted                    string // the addresses of a host without a default route
+		from                        string // the address from which the host reaches the service
 		size                        int
 		local                       bool
 		want                        string
@@ -73,6 +74,12 @@ func TestRegistration_defaults(t *testing.T) {
 		"one address":          {unrouted: "127.0.0.1 10.0.0.1 fd00::1", want: fromHost},
 		"only IPv6":            {unrouted: "::1 fe80::1 fd00::1", want: "m1 [https://[fd00::1]:2380] [https://[fd00::1]:2379]"},
 		"two addresses":        {unrouted: "10.0.0.1 10.1.0.1", want: waits},
+
+		"service on another network":      {from: "10.1.0.1", want: "m1 [https://10.1.0.1:2380] [https://10.1.0.1:2379]"},
+		"service without a default route": {from: "10.0.0.1", unrouted: "10.0.0.1 10.1.0.1", want: fromHost},
+		"service behind a local proxy":    {from: "127.0.0.1", want: fromHost},
+		"service on the link":             {from: "fe80::1", want: fromHost},
+		"registered by the default route": {from: "10.1.0.1", registered: "m1=https://10.0.0.1:2380", want: fromHost},
 
 		"name flag":          {flags: "name=a", want: "a [https://10.0.0.1:2380] [https://10.0.0.1:2379]"},
 		"client flag":        {flags: "client=https://kv.test:443", want: "m1 [https://10.0.0.1:2380] [https://kv.test:443]"},
@@ -105,6 +112,9 @@ func TestRegistration_defaults(t *testing.T) {
 		g := registration{
 			flags: h.UserConfig, defaults: h.Self(), hostname: cmp.Or(tt.hostname, "m1.example.com"),
 			registry: bootstrap.Registry{Local: tt.local, Size: cmp.Or(tt.size, 3)},
+		}
+		if tt.from != "" {
+			g.registry.ReachedFrom = netip.MustParseAddr(tt.from)
 		}
 		if tt.unrouted == "" {
 			g.network.DefaultAddr = "10.0.0.1"

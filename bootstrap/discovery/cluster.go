@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/bootstrap"
@@ -26,9 +28,10 @@ const registryPrefix = "/_etcd/registry/"
 // etcd or conclave, among whose keys the members of the new one register.
 type Cluster struct {
 	options       ClusterOptions
-	client        *clientv3.Client // nil before the first lookup
-	revision      int64            // of the cluster, at the last lookup
-	lastConnError atomic.Value     // string: why the last request found no connection, or ""
+	client        *clientv3.Client          // nil before the first lookup
+	revision      int64                     // of the cluster, at the last lookup
+	lastConnError atomic.Value              // string: why the last request found no connection, or ""
+	lastConn      atomic.Pointer[peer.Peer] // of the last successful request
 	mode          lookupMode
 }
 
@@ -98,7 +101,7 @@ func (c *Cluster) connect(ctx context.Context) error {
 	}
 	config.TLS = cmp.Or(customTLS, config.TLS)
 	config.Logger = zap.NewNop()
-	config.DialOptions = append(config.DialOptions, grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(c.recordConnectionError))
+	config.DialOptions = append(config.DialOptions, grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(c.recordConnection))
 	config.Context = context.WithoutCancel(ctx) // the client outlives this lookup; the dial timeout bounds the login
 
 	client, err := clientv3.New(*config)
@@ -201,10 +204,22 @@ func (c *Cluster) register(ctx context.Context, r registration) error {
 	return nil
 }
 
-// recordConnectionError is a gRPC interceptor. It records why a request could not connect, because etcd's client
-// reports only that the deadline was exceeded.
-func (c *Cluster) recordConnectionError(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-	err := invoke(ctx, method, req, reply, conn, opts...)
+func (c *Cluster) localAddr() net.Addr {
+	if conn := c.lastConn.Load(); conn != nil {
+		return conn.LocalAddr
+	}
+	return nil
+}
+
+// recordConnection is a gRPC interceptor. It records the connection of a request, or why there was none, because
+// etcd's client reports only that the deadline was exceeded.
+func (c *Cluster) recordConnection(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	used := new(peer.Peer)
+	err := invoke(ctx, method, req, reply, conn, append(slices.Clip(opts), grpc.Peer(used))...)
+	if err == nil {
+		c.lastConn.Store(used)
+	}
+
 	_, reason, _ := strings.Cut(status.Convert(err).Message(), "latest balancer error: ")
 	c.lastConnError.Store(reason)
 	return err

@@ -101,6 +101,21 @@ func wantLine(t *testing.T, plan bootstrap.Plan, err, kind error, texts ...strin
 	}
 }
 
+func TestCluster_reportsTheAddressThatReachesIt(t *testing.T) {
+	t.Parallel()
+	var seen bootstrap.Registry
+	member := self(1)
+	member.Choose = func(r bootstrap.Registry) (bootstrap.Self, error) {
+		seen = r
+		return self(1), nil
+	}
+
+	_, err := form(t, serveKeys(t, &fakeRegistry{size: "1"}), member, time.Minute)
+	if err != nil || seen.ReachedFrom.String() != "127.0.0.1" {
+		t.Errorf("the chooser saw %+v, %v", seen, err)
+	}
+}
+
 // The start fails immediately if a registry returns an invalid size or invalid members.
 func TestCluster_badRegistries(t *testing.T) {
 	t.Parallel()

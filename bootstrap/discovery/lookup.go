@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +21,8 @@ type registryClient interface {
 	members(ctx context.Context) ([]registration, error)
 	// register adds a member. It returns errRegistered if the ID exists.
 	register(ctx context.Context, r registration) error
+	// localAddr returns this host's end of the connection of the last request, or nil.
+	localAddr() net.Addr
 }
 
 // lookupMode configures a read-only lookup.
@@ -139,6 +142,9 @@ func (f finder) choose(list []registration, size int, self bootstrap.Self) (boot
 	}
 
 	state := bootstrap.Registry{Local: f.local, Size: size, Members: make([]bootstrap.Peer, 0, len(list))}
+	if addr, ok := f.client.localAddr().(*net.TCPAddr); ok {
+		state.ReachedFrom = addr.AddrPort().Addr().Unmap()
+	}
 	for _, r := range list {
 		p, err := f.parse(r)
 		if err != nil {

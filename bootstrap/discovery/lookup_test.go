@@ -151,7 +151,7 @@ func TestURL_chooserComesBeforeTheRegistration(t *testing.T) {
 	}
 
 	_, err := lookup(self(1), nil)
-	if err != nil || !seen.Local || seen.Size != 2 || len(seen.Members) != 1 {
+	if err != nil || !seen.Local || !seen.ReachedFrom.IsLoopback() || seen.Size != 2 || len(seen.Members) != 1 {
 		t.Errorf("the chooser saw %+v, %v", seen, err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/netip"
 	"net/url"
 	"path"
@@ -33,7 +34,8 @@ type URL struct {
 	address string  // as given
 	base    url.URL // of requests
 	client  *http.Client
-	index   uint64 // of the registry, at the last lookup
+	index   uint64   // of the registry, at the last lookup
+	local   net.Addr // of the last request's connection
 	mode    lookupMode
 }
 
@@ -208,6 +210,8 @@ func (u *URL) register(ctx context.Context, r registration) error {
 	return err
 }
 
+func (u *URL) localAddr() net.Addr { return u.local }
+
 // requestWithTimeout is request with requestTimeout.
 func (u *URL) requestWithTimeout(ctx context.Context, method, path string, query, form url.Values, result *message) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, requestTimeout, fmt.Errorf("no response within %s", requestTimeout))
@@ -226,6 +230,9 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 	if len(query) > 0 {
 		address += "?" + query.Encode()
 	}
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(info httptrace.GotConnInfo) { u.local = info.Conn.LocalAddr() },
+	})
 	req, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(form.Encode()))
 	if err != nil {
 		return u.badEndpointError(err.Error())

@@ -156,6 +156,22 @@ func TestNamespacesRoot_discoveryURLFormsTheCluster(t *testing.T) {
 	w.restartAndRestore(procs, check)
 }
 
+func TestNamespacesRoot_discoveryURLIgnoresAnotherDefaultRoute(t *testing.T) {
+	w := newRegistryLAN(t, 1)
+	w.shareSecret()
+	h := w.hosts[0]
+	for _, command := range []string{
+		"link add nat0 type veth peer name nat1", "addr add 10.0.2.15/24 dev nat0", "link set nat0 up", "link set nat1 up",
+		"route replace default dev nat0",
+	} {
+		mustRun(t, "", append([]string{"ip", "-n", h.namespace}, strings.Fields(command)...)...)
+	}
+
+	p := w.serve(conclave)[0]
+	p.AwaitOutput(serveTimeout, "registering as infra0 at https://"+h.addr+":2380")
+	p.Stop()
+}
+
 func TestNamespacesRoot_discoveryURLWithoutSecretRegistersNothing(t *testing.T) {
 	w := newRegistryLAN(t, 2)
 	h := w.hosts[0]
