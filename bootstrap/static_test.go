@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"strings"
 	"testing"
@@ -103,5 +104,55 @@ func TestStatic_compare(t *testing.T) {
 				t.Errorf("error %v, want %s", err, tt.want)
 			}
 		})
+	}
+}
+
+func TestStatic_withoutName(t *testing.T) {
+	const list = "m1=https://a.example.com:2380,m2=https://192.0.2.2:2380,m3=https://gone.example.com:2380"
+	hosts := hostsOf(map[string]netip.Addr{
+		"a.example.com":     netip.MustParseAddr("192.0.2.1"),
+		"alias.example.com": netip.MustParseAddr("192.0.2.1"),
+	})
+
+	for name, tt := range map[string]struct{ extra, addrs, advertised, want string }{
+		"by name":                {addrs: "192.0.2.1 198.51.100.1", want: "is m1"},
+		"by address":             {addrs: "192.0.2.2", want: "is m2"},
+		"two URLs of one entry":  {extra: ",m2=https://198.51.100.1:2380", addrs: "192.0.2.2 198.51.100.1", want: "is m2"},
+		"behind NAT":             {addrs: "198.51.100.1", advertised: "https://gone.example.com:2380", want: "is m3"},
+		"advertises its address": {advertised: "https://192.0.2.1:2380", want: "is m1"},
+		"selected by port":       {extra: ",m4=https://192.0.2.1:2480", addrs: "192.0.2.1", advertised: "https://192.0.2.1:2480", want: "is m4"},
+
+		"not listed":              {addrs: "198.51.100.1", want: "waits: no entry of --initial-cluster resolves to an address of this host (198.51.100.1;"},
+		"loopback":                {extra: ",m4=https://127.0.0.1:2380", addrs: "127.0.0.1", want: "waits: no entry"},
+		"advertises another port": {addrs: "192.0.2.1", advertised: "https://192.0.2.1:1", want: "waits: no entry"},
+		"listed twice":            {addrs: "192.0.2.1 192.0.2.2", want: "refused: 2 entries of --initial-cluster resolve to addresses of this host: m1="},
+		"advertises two entries":  {extra: ",m4=https://alias.example.com:2380", advertised: "https://192.0.2.1:2380", want: "refused: --initial-advertise-peer-urls https://192.0.2.1:2380 matches 2"},
+		"entry without a name":    {extra: ",=https://198.51.100.1:2380", addrs: "198.51.100.1", want: "refused: --initial-cluster lists this host without a name"},
+	} {
+		peers, err := bootstrap.ParseRunningCluster(list + tt.extra)
+		if err != nil {
+			t.Fatal(err)
+		}
+		source := bootstrap.Static{Peers: peers, Hosts: hosts, Interfaces: func() (addrs []net.Addr, _ error) {
+			for addr := range strings.FieldsSeq(tt.addrs) {
+				addrs = append(addrs, &net.IPAddr{IP: net.ParseIP(addr)})
+			}
+			return addrs, nil
+		}}
+
+		var got string
+		switch answer, err := source.Lookup(t.Context(), bootstrap.Self{PeerURLs: strings.Fields(tt.advertised)}); {
+		case errors.Is(err, bootstrap.ErrRefused):
+			got = "refused: " + err.Error()
+		case err != nil:
+			t.Fatal(err)
+		case answer.Self == bootstrap.Unknown:
+			got = "waits: " + strings.Join(answer.Missing, "; ")
+		default:
+			got = "is " + answer.Peers[answer.Self].Name
+		}
+		if !strings.HasPrefix(got, tt.want) {
+			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
 	}
 }

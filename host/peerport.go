@@ -27,7 +27,7 @@ func (h *Host) checkPeerPort(plan bootstrap.Plan) error {
 	switch {
 	case i < 0:
 		return nil
-	case source.ListsAddresses:
+	case h.Config.DiscoverySRV == "":
 		return bootstrap.Refusef("--%s lists this host as %s, but that is its client port; use the peer port, usually 2380",
 			source.Flag, peers[i].Host)
 	}

@@ -136,10 +136,12 @@ func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error
 	if chosen.DescribesHost && len(self.PeerURLs) == 0 {
 		// A restore without URLs only knows localhost. Then the source identifies this host by
 		// its addresses, as at any first start.
-		if byAddress = config.OnlyLocal(h.ID.PeerURLs); !byAddress {
-			self.PeerURLs = h.ID.PeerURLs
-		} else if self.Name == config.DefaultName {
+		byAddress = config.OnlyLocal(h.ID.PeerURLs)
+		switch {
+		case byAddress && self.Name == config.DefaultName:
 			self.Name = h.UserConfig.Name
+		case !byAddress && h.UserConfig.InitialCluster == "": // a static list knows it by its name
+			self.PeerURLs = h.ID.PeerURLs
 		}
 	}
 
@@ -215,7 +217,7 @@ func (s restoredPeers) Lookup(ctx context.Context, self bootstrap.Self) (bootstr
 // host. Kubernetes, for example, publishes each pod when it starts. A static list cannot change.
 func (s restoredPeers) checkComplete(ctx context.Context, peers []bootstrap.Peer) error {
 	restored := bootstrap.Running{Members: s.h.ID.Members}
-	if !config.PeerSourceOf(s.h.UserConfig).DescribesHost || len(peers) >= len(restored.Members) {
+	if s.h.UserConfig.InitialCluster != "" || len(peers) >= len(restored.Members) {
 		return nil
 	}
 	for _, p := range peers {

@@ -1,10 +1,8 @@
 package dnssrv
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -82,7 +80,7 @@ func (s *Source) entriesFor(ctx context.Context, u *url.URL, entries []entry) ([
 		return nil, err
 	}
 	for i, e := range entries {
-		if fmt.Sprint(e.port) == port && intersect(e.addrs, addrs) {
+		if fmt.Sprint(e.port) == port && e.addrs.Overlap(addrs) {
 			byAddress = append(byAddress, i)
 		}
 	}
@@ -101,19 +99,17 @@ func (s *Source) checkScheme(u *url.URL, e entry) error {
 }
 
 // findByHost looks for the one entry that resolves to an address of this host.
-// Every host has the loopback addresses, so these identify none.
 func (s *Source) findByHost(entries []entry) (int, string, error) {
-	local, err := s.localAddrs()
+	local, err := s.Interfaces.OwnAddrs()
 	if err != nil {
-		return 0, "", fmt.Errorf("list the addresses of this host: %w", err)
+		return 0, "", err
 	}
 
-	var matched []int
+	resolved := make([]bootstrap.Addrs, len(entries))
 	for i, e := range entries {
-		if intersect(e.addrs, local) {
-			matched = append(matched, i)
-		}
+		resolved[i] = e.addrs
 	}
+	matched := local.Match(resolved)
 
 	switch len(matched) {
 	case 1:
@@ -121,33 +117,10 @@ func (s *Source) findByHost(entries []entry) (int, string, error) {
 	case 0:
 		return bootstrap.Unknown, fmt.Sprintf("no record of %s resolves to an address of this host (%s; loopback is ignored); "+
 			"the records are %s; publish a record for this host, or set --initial-advertise-peer-urls%s",
-			s.service(), cmp.Or(formatAddrs(local), "none found"), formatEntries(entries), s.explainShadowed(entries)), nil
+			s.service(), local, formatEntries(entries), s.explainShadowed(entries)), nil
 	}
 	return 0, "", bootstrap.Refusef("%d records of %s resolve to addresses of this host: %s; "+
 		"set --name and --initial-advertise-peer-urls to select this member", len(matched), s.service(), formatEntries(pick(entries, matched)))
-}
-
-// localAddrs lists this host's addresses without loopback and unspecified ones.
-func (s *Source) localAddrs() ([]netip.Addr, error) {
-	interfaces := s.Interfaces
-	if interfaces == nil {
-		interfaces = net.InterfaceAddrs
-	}
-	list, err := interfaces()
-	if err != nil {
-		return nil, err
-	}
-
-	var addrs []netip.Addr
-	for _, a := range list {
-		text, _, _ := strings.Cut(a.String(), "/")
-		addr, err := netip.ParseAddr(text)
-		if err != nil || addr.IsLoopback() || addr.IsUnspecified() {
-			continue
-		}
-		addrs = append(addrs, addr.Unmap().WithZone(""))
-	}
-	return sortedUnique(addrs), nil
 }
 
 // LookupPublished returns the addresses by which others know a host. Many systems list their
@@ -176,12 +149,6 @@ func (r *Resolver) LookupPublished(ctx context.Context, host string) ([]netip.Ad
 
 func allLoopback(addrs []netip.Addr) bool {
 	return !slices.ContainsFunc(addrs, func(a netip.Addr) bool { return !a.IsLoopback() })
-}
-
-func intersect(a, b []netip.Addr) bool {
-	return slices.ContainsFunc(a, func(addr netip.Addr) bool {
-		return !addr.IsUnspecified() && slices.Contains(b, addr)
-	})
 }
 
 func pick(entries []entry, indexes []int) []entry {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/conclave-kv/conclave/bootstrap"
 )
 
 // A name is shadowed if the hosts file maps it to loopback, as cloud images do with the host's own name. Local
@@ -32,7 +34,7 @@ func (r *Resolver) isShadowed(host string, addrs []netip.Addr) bool {
 	if err != nil || normalizeName(host) == "localhost" {
 		return false
 	}
-	return allLoopback(addrs) && intersect(addrs, hosts[normalizeName(host)])
+	return allLoopback(addrs) && bootstrap.Addrs(addrs).Overlap(hosts[normalizeName(host)])
 }
 
 // lookupUpstream resolves a shadowed name at the servers behind the local resolver, or else at those of its zone.
@@ -168,7 +170,7 @@ func (s *Source) explainShadowed(entries []entry) string {
 	for _, e := range entries {
 		if s.Resolver.isShadowed(e.host, e.addrs) {
 			fmt.Fprintf(&text, "; %s maps %s to %s, which hides its address in DNS: remove the name from that line",
-				s.Resolver.hostsLine(e.host), e.host, formatAddrs(e.addrs))
+				s.Resolver.hostsLine(e.host), e.host, e.addrs)
 		}
 	}
 	return text.String()

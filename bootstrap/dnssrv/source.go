@@ -36,8 +36,8 @@ type Source struct {
 	Secure bool
 	// ClientSecure: clients are served over TLS.
 	ClientSecure bool
-	// Interfaces lists this host's addresses; nil means net.InterfaceAddrs.
-	Interfaces func() ([]net.Addr, error)
+	// Interfaces lists this host's addresses.
+	Interfaces bootstrap.Interfaces
 }
 
 var _ bootstrap.Source = (*Source)(nil)
@@ -46,8 +46,8 @@ var _ bootstrap.Source = (*Source)(nil)
 type entry struct {
 	host  string
 	port  uint16
-	addrs []netip.Addr // empty while the host does not resolve
-	err   error        // why the host does not resolve
+	addrs bootstrap.Addrs // empty while the host does not resolve
+	err   error           // why the host does not resolve
 }
 
 // hostPort is host:port, as the operator reads it.
@@ -275,12 +275,12 @@ func (s *Source) localRecords(ctx context.Context, service string, records []SRV
 		return nil, nil
 	}
 
-	local, err := s.localAddrs()
+	local, err := s.Interfaces.OwnAddrs()
 	if err != nil {
 		return nil, err
 	}
 	for i, p := range peers {
-		if i != selfIndex && intersect(p.addrs, local) {
+		if i != selfIndex && p.addrs.Overlap(local) {
 			return nil, nil // several members share this host
 		}
 	}
@@ -312,19 +312,7 @@ func isAbsent(err error) bool {
 func formatEntries(entries []entry) string {
 	parts := make([]string, 0, len(entries))
 	for _, e := range entries {
-		addrs := "no address"
-		if len(e.addrs) > 0 {
-			addrs = formatAddrs(e.addrs)
-		}
-		parts = append(parts, fmt.Sprintf("%s (%s)", e.hostPort(), addrs))
+		parts = append(parts, fmt.Sprintf("%s (%s)", e.hostPort(), e.addrs))
 	}
 	return strings.Join(parts, ", ")
-}
-
-func formatAddrs(addrs []netip.Addr) string {
-	parts := make([]string, 0, len(addrs))
-	for _, addr := range addrs {
-		parts = append(parts, addr.String())
-	}
-	return strings.Join(parts, " ")
 }

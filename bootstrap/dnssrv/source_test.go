@@ -403,7 +403,7 @@ func TestSource_loopback(t *testing.T) {
 	if !errors.Is(err, bootstrap.ErrTimeout) {
 		t.Errorf("error %v", err)
 	}
-	wantErrorContains(t, err, "(none found; loopback is ignored)")
+	wantErrorContains(t, err, "(no address; loopback is ignored)")
 	for _, peerURL := range []string{"https://m2.example.com:22380", "https://127.0.0.1:22380", "https://localhost:22380"} {
 		plan, err := find(t, &Source{Secure: true}, bootstrap.Self{Name: "second", PeerURLs: []string{peerURL}}, records...)
 		if err != nil || plan.String() != "m1=https://m1.example.com:12380,second=https://m2.example.com:22380" {

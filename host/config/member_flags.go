@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -83,7 +84,7 @@ func (c Config) singleMemberFlags() []string {
 	name, urls := "NAME", []string{"PEER_URL"}
 	if len(c.AdvertisePeerURLs) > 0 || PeerSourceOf(c).Flag == "" {
 		full := c.WithDefaults()
-		name, urls = full.Name, full.AdvertisePeerURLs.Strings()
+		name, urls = cmp.Or(full.Name, name), full.AdvertisePeerURLs.Strings()
 	}
 	return []string{"--name", name, "--initial-cluster", name + "=" + strings.Join(urls, ","+name+"="), "--initial-advertise-peer-urls", strings.Join(urls, ",")}
 }

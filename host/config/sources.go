@@ -2,10 +2,8 @@ package config
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -58,6 +56,7 @@ var peerSources = []PeerSource{staticPeers, urlPeers, registryPeers, srvPeers, d
 func PeerSourceOf(c Config) PeerSource {
 	for _, s := range peerSources {
 		if s.value(c) != "" {
+			s.DescribesHost = s.DescribesHost || c.findsOwnEntry()
 			return s
 		}
 	}
@@ -144,34 +143,6 @@ func (c Config) validatePeerSource() error {
 	default:
 		return s.check(c)
 	}
-}
-
-// staticPeers is the source for --initial-cluster: a list.
-var staticPeers = PeerSource{
-	Flag:         "initial-cluster",
-	value:        func(c Config) string { return c.InitialCluster },
-	Open:         staticSource,
-	ListsMembers: true,
-}
-
-func staticSource(c Config, r *dnssrv.Resolver, joining bool) (bootstrap.Source, error) {
-	parse := bootstrap.ParseInitialCluster
-	if joining {
-		parse = bootstrap.ParseRunningCluster
-	}
-	peers, err := parse(c.InitialCluster)
-	if err != nil {
-		return nil, err
-	}
-	// A host's own name may have a loopback address in the hosts file, and another one in DNS.
-	return &bootstrap.Static{Peers: peers, Hosts: func(ctx context.Context, host string) ([]netip.Addr, error) {
-		addrs, err := r.LookupHost(ctx, host)
-		if err == nil && addrs[0].IsLoopback() {
-			published, _ := r.LookupPublished(ctx, host)
-			addrs = append(addrs, published...)
-		}
-		return addrs, err
-	}}, nil
 }
 
 // urlPeers is the source for --discovery: members register at a discovery service.

@@ -63,7 +63,7 @@ func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) 
 	}
 	defer func() { err = errors.Join(err, h.Dir.Close()) }()
 
-	if err := p.addRecords(h, o); err != nil {
+	if err := p.addRecords(ctx, h, o); err != nil {
 		return p, err
 	}
 	if !o.KeepData {
@@ -121,13 +121,18 @@ func withoutListeners(cfg config.Config) config.Config {
 }
 
 // addRecords plans the deletion of host records, and of the file that marks the member as superseded.
-func (p *Plan) addRecords(h *host.Host, o Options) error {
+func (p *Plan) addRecords(ctx context.Context, h *host.Host, o Options) error {
 	if path := h.Dir.Superseded(); path != "" && o.ForgetSuccessor && o.KeepData {
 		p.ToDelete = append(p.ToDelete, path)
 		p.warn("this member's cluster was recovered without it. If the new cluster ever runs again, clients can reach two clusters")
 	}
 
 	name := cmp.Or(p.Member.Name, h.Config.Name)
+	if name == "" && o.ForgetCluster { // a start would read the record of the name that discovery gives this host
+		known, _ := probe.New(ctx, h.UserConfig, false).Peers(ctx) // without it, the data directory still identifies a record
+		name = known.Name
+	}
+
 	records, err := h.RecordFiles(name)
 	switch {
 	case !o.ForgetCluster:
