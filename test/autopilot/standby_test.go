@@ -6,7 +6,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
@@ -68,4 +70,26 @@ func TestLearner_startsWithItsVote(t *testing.T) {
 	})
 	g.stop("m1")
 	g.run("m3", "put", key, value)
+}
+
+// A learner is only a standby while all voters run.
+func TestLearner_waitsWhileAVoterIsDown(t *testing.T) {
+	skipUnlessLong(t)
+	g := newGroup(t, 4, 3)
+	g.configure = func(cfg *daemon.Config) { cfg.ReplaceDeadAfter = time.Hour }
+	g.form("m1 m2 m3")
+	g.setDiscovered("m1 m2 m3 m4")
+
+	g.stop("m3")
+	g.start("m4")
+	m4 := g.host("m4")
+	m4.AwaitReady()
+	g.awaitLog("m4", "only 2 of 3 voters are running")
+	if wait.IsClosed(m4.Daemon.Started()) {
+		t.Fatal("m4 reported that it has started, although the cluster cannot lose another voter")
+	}
+
+	g.start("m3")
+	g.awaitLog("m4", "the start is complete")
+	testkit.Until(t, "the start of m4", func() bool { return wait.IsClosed(m4.Daemon.Started()) })
 }

@@ -166,6 +166,13 @@ func TestNamespacesRoot_staticListServesTheCommandsOnAHost(t *testing.T) {
 	writeFile(t, filepath.Join(w.hosts[1].home, "etc", "hosts"), "10.0.1.10 infra0.example.com\n10.0.1.12 infra2.example.com\n")
 	stop(w.startAll(settings...))
 
+	w.run(first, "recover", "--yes", "--data-dir", "default.conclave")
+	survivor := w.start(first, settings...)
+	survivor.AwaitOutput(serveTimeout, servesSecurely)
+	wantContains(t, "the recovered key", w.client("get", "key"), "saved")
+	survivor.Stop()
+
+	// The host record is found by the entry's name, even for another data directory.
 	last := w.hosts[2]
 	w.wipeDisk(last)
 	writeFile(t, file, "data-dir: new-disk\ninitial-cluster: "+w.staticList()+"\n")
