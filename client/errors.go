@@ -35,6 +35,7 @@ type UnreachableError struct {
 	Closed       bool // a server has accepted a connection, and closed it
 	MayBeRevoked bool // a server has rejected a client certificate that looks valid
 	OtherCA      bool // a member of the client certificate's cluster has a CA that the client does not trust
+	Permanent    bool // every endpoint has failed in a way that retrying does not cure
 	Unanswered   bool // the client was connected, and no server has sent an error
 
 	cause     error

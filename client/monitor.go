@@ -335,6 +335,7 @@ func (m *Monitor) Rejection() *UnreachableError {
 // classify records in u how connections have failed.
 func (m *Monitor) classify(u *UnreachableError) {
 	mismatches := 0
+	permanent := 0
 	for _, endpoint := range m.byAddress {
 		if endpoint.up || endpoint.cause == nil {
 			continue
@@ -346,7 +347,11 @@ func (m *Monitor) classify(u *UnreachableError) {
 		if endpoint.cause.otherCA || endpoint.cause.caRejected {
 			mismatches++
 		}
+		if endpoint.cause.permanent {
+			permanent++
+		}
 	}
+	u.Permanent = permanent >= m.expected
 	u.lockedOut = mismatches > max(m.expected, len(m.byAddress))/2
 }
 

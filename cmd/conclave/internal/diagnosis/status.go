@@ -32,8 +32,11 @@ func statusCommand() *cli.Command {
 		Description: "Any user may run this command. It needs one reachable member, and no quorum.\n" +
 			"The exit code is 0 if the cluster is healthy, 1 if it is degraded, 2 if writes\n" +
 			"fail, and 3 if its health is unknown. On a host that is still starting, it\n" +
-			"shows what that host is waiting for.",
+			"shows what that host is waiting for.\n" +
+			"With --wait, the exit code is 0 once all voters serve and have caught up, despite\n" +
+			"any other problem, and 1 after the timeout.",
 		Flags: []cli.Flag{
+			&cli.DurationFlag{Name: "wait", Usage: "wait up to this long for all voters to serve and catch up, even if the cluster is not reachable yet"},
 			&cli.BoolFlag{Name: "watch", Usage: "refresh until interrupted; on a terminal, q quits"},
 			&cli.StringFlag{Name: "data-dir", Usage: "data directory of the member on this host (default: that of its configuration, or /var/lib/conclave)"},
 			&cli.DurationFlag{Name: "interval", Value: 2 * time.Second, Usage: "time between refreshes with --watch"},
@@ -48,6 +51,12 @@ func runStatus(c *cli.Context) error {
 		return exit.Failf(exit.BadArgs, "status takes no arguments, got %q", c.Args().First())
 	case c.Duration("interval") <= 0:
 		return exit.Failf(exit.BadArgs, "--interval must be greater than 0")
+	case c.IsSet("wait") && c.Duration("wait") <= 0:
+		return exit.Failf(exit.BadArgs, "--wait must be greater than 0, such as 2m")
+	case c.IsSet("wait") && c.Bool("watch"):
+		return exit.Failf(exit.BadArgs, "--wait cannot be used with --watch")
+	case c.IsSet("wait"):
+		return waitForVoters(c)
 	}
 
 	s, err := session.New(c)
@@ -58,29 +67,42 @@ func runStatus(c *cli.Context) error {
 		return unknownHealth(err)
 	}
 
-	if !c.IsSet("command-timeout") {
-		s.CommandTimeout = statusTimeout
-	}
-	s.Expiring = client.NewExpiringCerts(s.TLS)
-	members := newConnections(s)
+	members := statusConnections(s)
 	defer members.close()
 	if c.Bool("watch") {
 		return unknownHealth(watchStatus(c, members))
 	}
 
 	status, err := hostStatus(c.Context, members)
-	if err == nil {
-		err = s.Print.Report(statusReport(status, members))
-	}
 	if err != nil {
 		return unknownHealth(err)
 	}
+	if err := reportStatus(members, status); err != nil {
+		return err
+	}
+	return healthError(status.GetHealth())
+}
 
-	if denial := statusDenial(members, status); denial != nil && !s.OnTerminal() { // the screen begins with it
-		session.PrintProblem(c.App.ErrWriter, c.App, "Warning: ", *denial)
+// statusConnections prepares a session for status.
+func statusConnections(s *session.Session) *connections {
+	if !s.CLI.IsSet("command-timeout") {
+		s.CommandTimeout = statusTimeout
+	}
+	s.Expiring = client.NewExpiringCerts(s.TLS)
+	return newConnections(s)
+}
+
+// reportStatus prints a status, and the warnings about this client.
+func reportStatus(s *connections, status *conclavepb.ClusterStatus) error {
+	if err := s.Print.Report(statusReport(status, s)); err != nil {
+		return unknownHealth(err)
+	}
+
+	if denial := statusDenial(s, status); denial != nil && !s.OnTerminal() { // the screen begins with it
+		session.PrintProblem(s.CLI.App.ErrWriter, s.CLI.App, "Warning: ", *denial)
 	}
 	s.WarnExpiring(s.Endpoints)
-	return healthError(status.GetHealth())
+	return nil
 }
 
 // hostStatus is queryStatus, with what this host is waiting for if no leader was found.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/conclave-kv/conclave/client"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // connections is a session that keeps a client for each endpoint, so that --watch does not log in
@@ -21,6 +22,10 @@ type connections struct {
 	user atomic.Value // the caller's name according to a member, which may take it from a token or a URI in the certificate
 
 	expiringNext atomic.Pointer[memberCertificate] // only for a terminal
+
+	// For --wait, which has new connections for each query.
+	overview atomic.Pointer[conclavepb.OverviewResponse] // the latest of a cluster with a leader
+	refusals atomic.Int32                                // how many endpoints have failed with isRefusal
 
 	mu   sync.Mutex
 	idle map[string]*clientv3.Client // nil after close

@@ -65,6 +65,9 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 	for _, endpoint := range endpoints {
 		go func() {
 			status, err := statusAt(ctx, s, endpoint)
+			if isRefusal(err) {
+				s.refusals.Add(1)
+			}
 			if err != nil {
 				results <- result{failure: endpointFailure(s.Session, endpoint, err), endpoint: endpoint}
 				return
@@ -139,6 +142,9 @@ func statusAt(ctx context.Context, s *connections, endpoint string) (*conclavepb
 	var overview *conclavepb.OverviewResponse
 	err := s.call(ctx, endpoint, func(ctx context.Context, cl *clientv3.Client) (err error) {
 		overview, err = conclavepb.NewOverviewClient(cl.ActiveConnection()).Show(ctx, &conclavepb.OverviewRequest{})
+		if overview.GetStatus().GetLeaderId() != "" {
+			s.overview.Store(overview)
+		}
 		if acceptsWrites(overview.GetStatus()) {
 			if caller, _ := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}); caller.GetUser() != "" {
 				s.user.Store(caller.GetUser())

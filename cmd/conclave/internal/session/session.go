@@ -41,7 +41,14 @@ func New(c *cli.Context) (*Session, error) {
 }
 
 // FromFlags is New for a caller that has applied the environment already.
-func FromFlags(c *cli.Context) (*Session, error) {
+func FromFlags(c *cli.Context) (*Session, error) { return open(c, nil) }
+
+// Reopen returns a new session for the same command, which looks up the endpoints again. It does not prompt for
+// the password again. As with New, an error comes with a session if it is about DNS or the context's certificate.
+func (s *Session) Reopen() (*Session, error) { return open(s.CLI, s.Auth) }
+
+// open is FromFlags with the login of an earlier session, or nil.
+func open(c *cli.Context, login *clientv3.AuthConfig) (*Session, error) {
 	cmdline.SetClientLog(c)
 	effective, err := EffectiveSettings(c)
 	if err != nil {
@@ -62,9 +69,12 @@ func FromFlags(c *cli.Context) (*Session, error) {
 	if s.TLS, err = tlsFlags(c, effective); err != nil {
 		return nil, err
 	}
-	if s.Auth, err = authFlags(c, effective.User); err != nil {
-		return nil, err
+	if login == nil {
+		if login, err = authFlags(c, effective.User); err != nil {
+			return nil, err
+		}
 	}
+	s.Auth = login
 
 	s.identify()
 	s.recordDenials()
