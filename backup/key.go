@@ -34,6 +34,19 @@ func NewKey(now time.Time) (file, public string, err error) {
 	return fmt.Sprintf("# created: %s\n# public key: %s\n%s\n", now.Format(time.RFC3339), public, k), public, nil
 }
 
+// PublicKey returns the public key of a file that NewKey has generated.
+func PublicKey(keyFile string) (string, error) {
+	keys, err := readKeys(keyFile)
+	if err != nil {
+		return "", err
+	}
+	key, ok := keys[0].(*age.X25519Identity)
+	if !ok || len(keys) > 1 {
+		return "", fmt.Errorf("%s does not contain exactly one key of \"conclave snapshot keygen\"", keyFile)
+	}
+	return key.Recipient().String(), nil
+}
+
 // A Recipient is a public key to which backups are encrypted.
 type Recipient = age.Recipient
 

@@ -56,3 +56,18 @@ func (a JoinRequest) JoinAsClient(ctx context.Context, out certificate.Output, f
 	}
 	return issued, os.Remove(pending)
 }
+
+// Spend uses up a client's token, and discards the certificate. The token is bound to the key in keyFile, so that
+// one which was used for that key is accepted again. If keyFile is empty, it is bound to a key that nobody keeps.
+func (a JoinRequest) Spend(ctx context.Context, keyFile string) error {
+	key, err := certificate.NewKey()
+	if keyFile != "" {
+		key, err = certificate.EnsureKey(keyFile)
+	}
+	if err != nil {
+		return err
+	}
+
+	_, err = a.requestCertificate(ctx, key)
+	return err
+}

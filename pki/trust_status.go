@@ -71,7 +71,10 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 		resp.Secret = a.GetSince()
 	}
 	for _, o := range trust.GetVault().GetOpeners() {
-		resp.RecoveryKey = max(resp.RecoveryKey, o.GetRecovery())
+		if o.GetRecovery() > resp.GetRecoveryKey() {
+			resp.RecoveryKey = o.GetRecovery()
+			resp.RecoveryRecipient = o.GetRecipient()
+		}
 	}
 	return resp
 }

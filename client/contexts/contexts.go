@@ -99,6 +99,38 @@ func (c Context) Settings() []Setting {
 	}, func(s Setting) bool { return s.Value == "" })
 }
 
+// CheckSame returns an error that names a setting in which a saved context differs from want.
+func (c Context) CheckSame(want Context) error {
+	if err := want.makeAbsolute(); err != nil {
+		return err
+	}
+
+	for _, s := range c.Settings() {
+		if !slices.Contains(want.Settings(), s) {
+			return fmt.Errorf("it has --%s %s", s.Flag, s.Value)
+		}
+	}
+	for _, s := range want.Settings() {
+		if !slices.Contains(c.Settings(), s) {
+			return fmt.Errorf("it has no --%s", s.Flag)
+		}
+	}
+	return nil
+}
+
+// makeAbsolute makes the paths of the files absolute.
+func (c *Context) makeAbsolute() (err error) {
+	for _, path := range c.files() {
+		if *path == "" {
+			continue
+		}
+		if *path, err = filepath.Abs(*path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Certificate returns the name and the expiry of the client certificate, if it is readable.
 func (c Context) Certificate() (name string, notAfter time.Time) {
 	text, _ := os.ReadFile(c.Cert) // commands that connect report this
@@ -279,13 +311,8 @@ func (s Store) Save(c Context) error {
 		return err
 	}
 
-	for _, path := range c.files() {
-		if *path == "" {
-			continue
-		}
-		if *path, err = filepath.Abs(*path); err != nil {
-			return err
-		}
+	if err := c.makeAbsolute(); err != nil {
+		return err
 	}
 
 	text, err := json.MarshalIndent(stored{c, s.Dir}, "", "  ")

@@ -51,6 +51,31 @@ func (d CADir) Request(cn string) (path string, err error) {
 	return filepath.Join(d.Path, caRequestFile), nil
 }
 
+// PendingRequest returns the path of the request that Request has created, if it is for cn and the directory's key.
+func (d CADir) PendingRequest(cn string) (path string, err error) {
+	path = d.requestPath()
+	key, err := d.key()
+	if err != nil {
+		return "", fmt.Errorf("--dir %s: %w", d.Path, err)
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	request, err := ParseRequest(text)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+
+	switch {
+	case request.Subject.CommonName != cn:
+		return "", fmt.Errorf("%s is for the CA %q, not %q", path, request.Subject.CommonName, cn)
+	case !Matches(&x509.Certificate{PublicKey: request.PublicKey, RawSubjectPublicKeyInfo: request.RawSubjectPublicKeyInfo}, key):
+		return "", fmt.Errorf("%s is not for the key in %s", path, caKeyFile)
+	}
+	return path, nil
+}
+
 // caKeyUsage requests keyCertSign and cRLSign (RFC 5280, section 4.2.1.3), for issuers that copy the
 // extensions of a CSR. The value is a DER BIT STRING with bits 5 and 6 set.
 var caKeyUsage = pkix.Extension{Id: asn1.ObjectIdentifier{2, 5, 29, 15}, Critical: true, Value: []byte{3, 2, 1, 6}}

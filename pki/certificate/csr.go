@@ -128,3 +128,11 @@ func CheckPublicKey(pub any) error {
 	}
 	return fmt.Errorf("key of type %T, use ECDSA P-256", pub)
 }
+
+// ParseRequest parses a PKCS#10 request, DER or PEM. It does not check the signature.
+func ParseRequest(request []byte) (*x509.CertificateRequest, error) {
+	if block, _ := pem.Decode(request); block != nil {
+		request = block.Bytes
+	}
+	return x509.ParseCertificateRequest(request)
+}

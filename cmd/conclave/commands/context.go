@@ -37,7 +37,7 @@ func contextCommand() *cli.Command {
 				Name: "add", Usage: "Save the connection flags as a context", ArgsUsage: "<context name>", Action: runContextAdd,
 				Description: "Saves --endpoints, --discovery-srv or --discovery-dns, the paths of the certificate files, and --user, from flags or variables.\n" +
 					"The context becomes current if no other one is.",
-				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "replace an existing context"}},
+				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "replace an existing context"}, session.IfMissingFlag("force")},
 			},
 			{
 				Name: "remove", Usage: "Remove a context", ArgsUsage: "<context name>", Action: runContextRemove,
@@ -223,6 +223,13 @@ func runContextAdd(c *cli.Context) error {
 		case info.Mode().IsRegular() && info.Size() == 0:
 			session.Warn(c, fmt.Sprintf("--%s %q is empty; write that file again, and the context will use it", f.Flag, f.Value))
 		}
+	}
+
+	if existing, found := session.ExistingContext(c, name); found {
+		if err := existing.CheckSame(saved); err != nil {
+			return fmt.Errorf("cannot keep context %q: %w; choose another name, or pass --force instead of --if-missing", name, err)
+		}
+		return reportContext(s, contextInfo{Context: existing}, printing.Plain(session.KeptContext(name)+"\n"))
 	}
 
 	if err := session.CheckNewContext(name, c.Bool("force")); err != nil {

@@ -4765,8 +4765,10 @@ type TrustResponse struct {
 	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Only from Trust: the certificates that retiring the old CAs would invalidate.
 	OldCertificates []*CertificateRecord `protobuf:"bytes,6,rep,name=old_certificates,json=oldCertificates,proto3" json:"old_certificates,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The public half of the recovery key, age1... Versions up to 0.8.0 do not send it.
+	RecoveryRecipient string `protobuf:"bytes,7,opt,name=recovery_recipient,json=recoveryRecipient,proto3" json:"recovery_recipient,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *TrustResponse) Reset() {
@@ -4839,6 +4841,13 @@ func (x *TrustResponse) GetOldCertificates() []*CertificateRecord {
 		return x.OldCertificates
 	}
 	return nil
+}
+
+func (x *TrustResponse) GetRecoveryRecipient() string {
+	if x != nil {
+		return x.RecoveryRecipient
+	}
+	return ""
 }
 
 // CAStatus is one generation of the two running CAs. Times are seconds since 1970.
@@ -6005,14 +6014,15 @@ const file_pki_proto_rawDesc = "" +
 	"generation\x18\x03 \x01(\x04R\n" +
 	"generation\x12\x18\n" +
 	"\aretired\x18\x04 \x01(\bR\aretired\"\x0e\n" +
-	"\fTrustRequest\"\x9a\x02\n" +
+	"\fTrustRequest\"\xc9\x02\n" +
 	"\rTrustResponse\x12+\n" +
 	"\x03cas\x18\x01 \x03(\v2\x19.conclave.pki.v1.CAStatusR\x03cas\x126\n" +
 	"\amembers\x18\x02 \x03(\v2\x1c.conclave.pki.v1.MemberTrustR\amembers\x12\x16\n" +
 	"\x06secret\x18\x03 \x01(\x03R\x06secret\x12!\n" +
 	"\frecovery_key\x18\x04 \x01(\x03R\vrecoveryKey\x12\x1a\n" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12M\n" +
-	"\x10old_certificates\x18\x06 \x03(\v2\".conclave.pki.v1.CertificateRecordR\x0foldCertificates\"\xd3\x01\n" +
+	"\x10old_certificates\x18\x06 \x03(\v2\".conclave.pki.v1.CertificateRecordR\x0foldCertificates\x12-\n" +
+	"\x12recovery_recipient\x18\a \x01(\tR\x11recoveryRecipient\"\xd3\x01\n" +
 	"\bCAStatus\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +

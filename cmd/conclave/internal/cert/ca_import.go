@@ -2,6 +2,7 @@ package cert
 
 import (
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -35,12 +36,16 @@ func runCARequest(c *cli.Context) error {
 		return exit.Failf(exit.BadArgs, "--lifetime cannot be used with --csr: the CA that signs the request sets the lifetime")
 	}
 	dir := c.String("dir")
-	path, err := caDirOf(c, dir).Request(c.String("cn"))
+	request, verb := caDirOf(c, dir).Request, "wrote"
+	if session.Keeps(c, filepath.Join(dir, "ca.csr")) {
+		request, verb = caDirOf(c, dir).PendingRequest, "kept"
+	}
+	path, err := request(c.String("cn"))
 	if err != nil {
 		return err
 	}
 
-	text := fmt.Sprintf("wrote ca-key.pem (mode 0600) and ca.csr in %s: signing request for the CA %q\n", dir, c.String("cn"))
+	text := fmt.Sprintf("%s ca-key.pem (mode 0600) and ca.csr in %s: signing request for the CA %q\n", verb, dir, c.String("cn"))
 	text += fmt.Sprintf("next: sign %s as a CA certificate with your root, then run: conclave cert ca import --dir %s SIGNED.pem ROOT.pem\n", path, dir)
 	return session.PrintResult(c, text, session.Fields{"dir": dir, "name": c.String("cn"), "csr_file": path})
 }

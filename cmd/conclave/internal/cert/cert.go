@@ -3,6 +3,7 @@ package cert
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -12,6 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/printing"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/validity"
 )
 
 // Commands returns the top-level commands of this package.
@@ -40,6 +42,7 @@ func certCommand() *cli.Command {
 						&cli.StringFlag{Name: "cn", Value: "conclave CA", Usage: "common name of the CA"},
 						&cli.DurationFlag{Name: "lifetime", Value: certificate.CALifetime, Usage: "validity period of the CA"},
 						&cli.BoolFlag{Name: "csr", Usage: "write ca.csr for an external CA to sign instead of a self-signed root; then run conclave cert ca import"},
+						session.IfMissingFlag(),
 					},
 					Action: session.WithoutArgs(runCAInit),
 				}, caImportCommand(), caAdoptCommand(), caStatusCommand(), caRotateCommand(), caRetireCommand()},
@@ -60,6 +63,9 @@ func runCAInit(c *cli.Context) error {
 	if dir == "" {
 		return exit.Failf(exit.BadArgs, "--dir is required: specify the CA directory, such as --dir ca")
 	}
+	if session.Keeps(c, filepath.Join(dir, "ca.pem")) {
+		return keepCA(c, dir)
+	}
 	if c.Bool("csr") {
 		return runCARequest(c)
 	}
@@ -70,6 +76,26 @@ func runCAInit(c *cli.Context) error {
 	text := fmt.Sprintf("wrote ca.pem and ca-key.pem (mode 0600) in %s: CA %q, valid until %s\n",
 		dir, ca.Certificate().Subject.CommonName, ca.Certificate().NotAfter.UTC().Format(time.RFC3339))
 	return printCA(c, text, dir, ca)
+}
+
+// keepCA returns an error unless a directory has a valid CA of the kind and the name that the flags request.
+func keepCA(c *cli.Context, dir string) error {
+	ca, err := caDirOf(c, dir).Open()
+	if err != nil {
+		return err
+	}
+	if err := validity.CheckOwnCA(ca, dir, time.Now()); err != nil {
+		return err
+	}
+
+	name := ca.Certificate().Subject.CommonName
+	switch {
+	case name != c.String("cn"):
+		return fmt.Errorf("cannot keep the CA in %s: it is named %q, not %q", dir, name, c.String("cn"))
+	case ca.Intermediate() != c.Bool("csr"):
+		return fmt.Errorf("cannot keep the CA in %s: --csr must be set for an intermediate CA, and only for one", dir)
+	}
+	return printCA(c, fmt.Sprintf("%s already exists: CA %q\n", dir, name), dir, ca)
 }
 
 // printCA reports a CA directory that is ready for use.

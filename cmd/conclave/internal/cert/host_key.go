@@ -31,7 +31,7 @@ func hostKeyCommand() *cli.Command {
 				"generate the key as root and make the member's user its owner. Keep it outside the data directory and out of backups.",
 			Flags: []cli.Flag{
 				session.OutputPath(&cli.StringFlag{Name: "out", Value: vault.HostKeyFile, Usage: "output file, created with mode 0600"}),
-				&cli.BoolFlag{Name: "if-missing", Usage: "keep an existing key instead of failing, for idempotent scripts"},
+				session.IfMissingFlag(),
 			},
 			Action: session.WithoutArgs(runHostKeyNew),
 		}},
@@ -40,7 +40,7 @@ func hostKeyCommand() *cli.Command {
 
 func runHostKeyNew(c *cli.Context) error {
 	out := c.String("out")
-	if _, err := os.Lstat(out); err == nil && c.Bool("if-missing") {
+	if session.Keeps(c, out) {
 		existing, err := vault.LoadHostKey(out)
 		if err != nil {
 			return err
@@ -71,6 +71,7 @@ func recoveryKeyCommand() *cli.Command {
 			Flags: []cli.Flag{
 				session.OutputPath(&cli.StringFlag{Name: "out", Value: "recovery.key", Usage: "output file, created with mode 0600"}),
 				&cli.BoolFlag{Name: "replace", Usage: "replace the cluster's recovery key, which then opens only earlier backups"},
+				session.IfMissingFlag("replace"),
 			},
 			Action: runRecoveryKeyNew,
 		}},
@@ -79,6 +80,10 @@ func recoveryKeyCommand() *cli.Command {
 
 func runRecoveryKeyNew(c *cli.Context) error {
 	out := c.String("out")
+	if session.Keeps(c, out) {
+		return keepRecoveryKey(c, out)
+	}
+
 	if err := checkOutputFile(out); err != nil {
 		return err
 	}
@@ -109,6 +114,28 @@ func runRecoveryKeyNew(c *cli.Context) error {
 	}
 	_ = os.Remove(out) // the cluster does not use it; err is the one to report
 	return err
+}
+
+// keepRecoveryKey returns an error unless a file has the cluster's current recovery key.
+func keepRecoveryKey(c *cli.Context, path string) error {
+	k, err := vault.LoadRecoveryKey(path)
+	if err != nil {
+		return err
+	}
+
+	return requestTrust(func(ctx context.Context, pki pb.PKIClient) (*pb.TrustResponse, error) {
+		trust, err := pki.Trust(ctx, &pb.TrustRequest{}, client.WaitForReady)
+		switch {
+		case err != nil, trust.GetRecoveryRecipient() == k.Recipient():
+			return trust, err
+		case trust.GetRecoveryKey() == 0:
+			return nil, fmt.Errorf("cannot keep %s: this cluster has no recovery key; the file may be another cluster's, so specify another --out", path)
+		case trust.GetRecoveryRecipient() == "":
+			return nil, fmt.Errorf("cannot check %s: the member's version does not report its recovery key; upgrade the members first", path)
+		}
+		return nil, fmt.Errorf("cannot keep %s: the cluster has had another recovery key since %s; this file may still open earlier backups",
+			path, formatTime(trust.GetRecoveryKey()))
+	}, path+" already exists: it is the cluster's recovery key")(c)
 }
 
 // refuseSecondRecoveryKey returns an error if the cluster has a recovery key. Whoever stores that key would not

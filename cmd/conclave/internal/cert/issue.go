@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -49,6 +48,7 @@ func certIssueCommand() *cli.Command {
 			&cli.DurationFlag{Name: "lifetime", Usage: "validity period, such as 30d (0 means 90 days for clients, otherwise 30 days)"},
 			&cli.StringFlag{Name: "member-id", Usage: "member ID for a peer or server certificate, or the name of the member in --data-dir"},
 			saveContextFlag(),
+			session.IfMissingFlag("force"),
 		}, signerFlags()...),
 		Action: runCertIssue,
 	}
@@ -81,6 +81,9 @@ type certJob struct {
 	context      *contexts.Context // for --save-context
 	savedMessage string            // the message that reports the saved context
 	signers      []string          // the endpoints of the cluster that signed
+
+	existingContext *contexts.Context // the one that --if-missing keeps
+	kept            bool              // --if-missing has kept the files
 
 	noUser     bool   // authentication is enabled, and no user has the certificate's name
 	advertised bool   // the context has the members' own URLs, and not endpoints that the user chose
@@ -115,6 +118,12 @@ func runCertIssue(c *cli.Context) error {
 	}
 
 	toStdout := c.String("out") == "-"
+	if toStdout && c.Bool(session.IfMissing) {
+		return exit.Failf(exit.BadArgs, "--if-missing cannot be used with --out -, which leaves no files to keep")
+	}
+	if job.keeps() {
+		return job.keep(job.checkSigner)
+	}
 	if !toStdout {
 		if err := job.out.Check(nil, c.Bool("force")); err != nil {
 			return err
@@ -208,11 +217,7 @@ func (j *certJob) issue(sign func(certificate.Request) (signResult, error)) (sig
 
 // noteOmittedSubject says so if the subject of --csr has more than the common name.
 func (j *certJob) noteOmittedSubject() {
-	der := j.request.CSR
-	if block, _ := pem.Decode(der); block != nil {
-		der = block.Bytes
-	}
-	request, err := x509.ParseCertificateRequest(der)
+	request, err := certificate.ParseRequest(j.request.CSR)
 	if err != nil {
 		return // the signer has checked it
 	}

@@ -65,6 +65,9 @@ func (j *certJob) filesResult(signed signResult) session.Fields {
 	if j.c.String("csr") == "" {
 		result["key_file"] = files.Key
 	}
+	if j.c.Bool(session.IfMissing) {
+		result["created"] = !j.kept
+	}
 	if j.context != nil {
 		result["context"] = j.context.Name
 	}
@@ -74,14 +77,19 @@ func (j *certJob) filesResult(signed signResult) session.Fields {
 func (j *certJob) printFiles(w io.Writer, signed signResult) {
 	files := j.absoluteFiles()
 	holder := cmp.Or(j.request.CN, "member "+j.c.String("member-id"))
+	verb := "wrote"
+	if j.kept {
+		verb = "kept"
+	}
+
 	if csr := j.c.String("csr"); csr != "" {
-		fmt.Fprintf(w, "wrote %s and %s: %s certificate of %q for the key in %s, valid until %s\n",
-			files.Cert, filepath.Base(files.CA), j.request.Profile, holder, csr, signed.notAfter.UTC().Format(time.RFC3339))
+		fmt.Fprintf(w, "%s %s and %s: %s certificate of %q for the key in %s, valid until %s\n",
+			verb, files.Cert, filepath.Base(files.CA), j.request.Profile, holder, csr, signed.notAfter.UTC().Format(time.RFC3339))
 		return
 	}
 
-	fmt.Fprintf(w, "wrote %s, %s and %s: %s certificate of %q, valid until %s\n",
-		files.Cert, filepath.Base(files.Key), filepath.Base(files.CA), j.request.Profile, holder, signed.notAfter.UTC().Format(time.RFC3339))
+	fmt.Fprintf(w, "%s %s, %s and %s: %s certificate of %q, valid until %s\n",
+		verb, files.Cert, filepath.Base(files.Key), filepath.Base(files.CA), j.request.Profile, holder, signed.notAfter.UTC().Format(time.RFC3339))
 	if j.context != nil {
 		fmt.Fprintln(w, j.savedMessage)
 		return

@@ -3,6 +3,7 @@ package cert
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"os"
 	"time"
@@ -50,6 +51,10 @@ func runCertLogin(c *cli.Context) (err error) {
 		return err
 	}
 
+	if c.Bool(session.IfMissing) && !c.IsSet(saveContext) {
+		return exit.Failf(exit.BadArgs, "--if-missing requires --save-context with an OIDC token: without a context, the command can be repeated as it is")
+	}
+
 	session.KeepCertificate(c)
 	ctx, stop := session.Interruptible(c)
 	defer stop()
@@ -77,8 +82,15 @@ func (l *certLogin) runOnce(ctx context.Context) error {
 	}
 
 	job := &certJob{c: c, request: certificate.Request{Profile: certificate.ProfileClient}, signers: s.Endpoints}
+	if existing, found := session.ExistingContext(c, c.String(saveContext)); found {
+		job.request.CN, _ = existing.Certificate() // only a login would tell which user the rule selects
+		job.out = certificate.OutputPaths(c.String("out"), job.request.CN)
+	}
 	if err := job.planContext(nil); err != nil {
 		return err
+	}
+	if job.existingContext != nil {
+		return job.keep(func(*x509.Certificate) error { return job.callAsHolder(s.Options, checkHolder) })
 	}
 
 	cert, err := login.Cluster{Options: s.Options}.Renew(ctx, l.source, l.last)

@@ -29,6 +29,7 @@ func certRequestCommand() *cli.Command {
 			session.OutputPath(&cli.StringFlag{Name: "out", Value: ".", Usage: "output directory"}),
 			&cli.BoolFlag{Name: "force", Usage: "overwrite existing files; not needed for those of an earlier OIDC login as the same user"},
 			saveContextFlag(),
+			session.IfMissingFlag("force", "daemon"),
 			&cli.BoolFlag{Name: "daemon", Usage: "keep running, and overwrite the files with a new OIDC login when the certificate is due or was revoked"},
 			&cli.StringFlag{Name: "then", Usage: "shell command to run after each OIDC login; with --daemon, for up to 5 minutes"},
 		}),
@@ -68,6 +69,9 @@ func runCertRequest(c *cli.Context) error {
 	}
 	if err := job.planContext(endpoints); err != nil {
 		return err
+	}
+	if token.User() != "" && job.keeps() {
+		return job.keepForToken(joinRequest, endpoints)
 	}
 	if err := job.out.Check(nil, c.Bool("force")); err != nil {
 		return err

@@ -38,11 +38,11 @@ func (j *certJob) planContext(tokenURLs []string) error {
 	if j.request.Profile != certificate.ProfileClient || c.String("csr") != "" || c.String("out") == "-" {
 		return exit.Failf(exit.BadArgs, "--save-context requires a client certificate and its key in files: it cannot be used with another --profile, --csr or --out -")
 	}
-	if err := session.CheckNewContext(name, c.Bool("force")); err != nil {
+	if err := j.planExistingContext(name); err != nil {
 		return err
 	}
 
-	if !c.IsSet("out") {
+	if !c.IsSet("out") && j.existingContext == nil {
 		dir, err := contexts.Default().FilesDir(name)
 		if err != nil {
 			return err

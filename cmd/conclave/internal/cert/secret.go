@@ -37,7 +37,7 @@ func secretCommand() *cli.Command {
 					"and, with a member's disk as well, issue any certificate for it. An existing file is never overwritten.",
 				Flags: []cli.Flag{
 					session.OutputPath(&cli.StringFlag{Name: "out", Value: "cluster.secret", Usage: "output file, created with mode 0600"}),
-					&cli.BoolFlag{Name: "if-missing", Usage: "keep an existing secret instead of failing, for idempotent scripts"},
+					session.IfMissingFlag(),
 				},
 				Action: session.WithoutArgs(runSecretNew),
 			},
@@ -67,7 +67,7 @@ func secretCommand() *cli.Command {
 
 func runSecretNew(c *cli.Context) error {
 	out := c.String("out")
-	if _, err := os.Lstat(out); err == nil && c.Bool("if-missing") {
+	if session.Keeps(c, out) {
 		existing, err := loadSecret(out)
 		if err != nil {
 			return err

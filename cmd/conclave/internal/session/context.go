@@ -196,6 +196,15 @@ func CheckNewContext(name string, replace bool) error {
 	return exit.Failf(exit.BadArgs, "context %q already exists: choose another name, or replace it with --force", name)
 }
 
+// ExistingContext returns the context that --if-missing has to check and keep, if there is one.
+func ExistingContext(c *cli.Context, name string) (existing contexts.Context, found bool) {
+	existing, err := contexts.Default().Get(name) // CheckNewContext reports an unusable one
+	return existing, err == nil && c.Bool(IfMissing)
+}
+
+// KeptContext returns the message of SaveContext for a context that already exists.
+func KeptContext(name string) string { return fmt.Sprintf("Context %q already exists.", name) }
+
 // SaveContext saves a context, and returns a message that says so. It becomes current only if no
 // other context is.
 func SaveContext(saved contexts.Context) (message string, err error) {
