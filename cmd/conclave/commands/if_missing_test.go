@@ -12,7 +12,6 @@ import (
 // withoutIfMissing has the commands that look as if they created a key, a certificate or a context, and why
 // they have no --if-missing.
 var withoutIfMissing = map[string]string{
-	"cert crl":              "it writes the current list each time",
 	"cert ca import":        "it installs a certificate that another CA has issued",
 	"cluster-secret rotate": "it replaces the secret",
 	"join-token create":     "a token works once",

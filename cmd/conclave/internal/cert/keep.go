@@ -14,8 +14,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/client"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki"
@@ -124,9 +126,9 @@ func (j *certJob) checkNames(cert *x509.Certificate) error {
 	if err != nil {
 		return err
 	}
-	for _, host := range hosts {
-		if !slices.Contains(cert.DNSNames, host) && cert.VerifyHostname(host) != nil {
-			return fmt.Errorf("it is not valid for the host %s", host)
+	for _, want := range hosts {
+		if !slices.Contains(cert.DNSNames, want) && cert.VerifyHostname(want) != nil {
+			return fmt.Errorf("it is not valid for the host %s", want)
 		}
 	}
 	return nil
@@ -180,23 +182,26 @@ func (j *certJob) checkSigner(cert *x509.Certificate) error {
 		})
 	case !pki.MemberRuns(dataDir):
 		return fmt.Errorf("the member in %s must be running to check whether it is revoked", dataDir)
-	case j.request.CN == "root" && j.out.Key != "": // temporary certificates are rejected once root was revoked
-		return j.callMember(dataDir, j.asHolder(client.Options{}), checkHolder)
+	case j.request.CN == auth.Root && j.out.Key != "": // temporary certificates are rejected once root was revoked
+		urls, err := host.ClientURLs(dataDir)
+		if err != nil {
+			return err
+		}
+		return j.callAsHolder(j.optionsFor(urls), checkHolder)
 	default:
 		return j.callMemberAsRoot(dataDir, askCluster)
 	}
 }
 
-// asHolder returns options with the job's files as their only credentials.
-func (j *certJob) asHolder(o client.Options) client.Options {
-	o.TLS = clientv3.SecureConfig{Cacert: j.out.CA, Cert: j.out.Cert, Key: j.out.Key, ServerName: o.TLS.ServerName}
-	o.Auth = nil
-	return o
+// optionsFor returns the options for other endpoints than those of the flags and the current context.
+func (j *certJob) optionsFor(endpoints []string) client.Options {
+	return client.Options{Endpoints: endpoints, DialTimeout: j.c.Duration("dial-timeout"), CommandTimeout: j.c.Duration("command-timeout")}
 }
 
-// callAsHolder runs call with a client that has the job's certificate.
+// callAsHolder runs call with a client that has the job's files as its only credentials.
 func (j *certJob) callAsHolder(o client.Options, call func(context.Context, *clientv3.Client) error) error {
-	o = j.asHolder(o)
+	o.TLS = clientv3.SecureConfig{Cacert: j.out.CA, Cert: j.out.Cert, Key: j.out.Key, ServerName: o.TLS.ServerName}
+	o.Auth = nil
 	return o.Do(func(cl *clientv3.Client) error {
 		ctx, cancel := o.WithTimeout(j.c.Context)
 		defer cancel()
@@ -216,7 +221,7 @@ func checkHolder(ctx context.Context, cl *clientv3.Client) error {
 
 // keepForToken is keep for cert request with a join token, which must not remain usable.
 func (j *certJob) keepForToken(request pki.JoinRequest, endpoints []string) error {
-	cluster := client.Options{Endpoints: endpoints, DialTimeout: j.c.Duration("dial-timeout"), CommandTimeout: j.c.Duration("command-timeout")}
+	cluster := j.optionsFor(endpoints)
 	err := j.keep(func(*x509.Certificate) error {
 		if err := j.callAsHolder(cluster, checkHolder); err != nil {
 			return err
