@@ -39,6 +39,10 @@ func (g *peerGate) registerFirstStart(ctx context.Context) error {
 		return fmt.Errorf("start of member %s (%s): %w", g.host.ID.Name, hex(g.host.ID.MemberID), g.explainRefusal(err))
 	}
 
+	if err := g.host.Dir.EndPermission(); err != nil {
+		g.log.Warn().Err(err).Msg(`cannot delete the permission of "conclave reset --forget-cluster"; delete that file`)
+	}
+
 	g.recorded.Store(true)
 	g.wg.Go(func() { announcement.TellAll(g.ctx) })
 	return g.awaitMatchingPeers(ctx)

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/base/logging"
 )
 
@@ -185,7 +186,7 @@ func (c *Cluster) prepare(ctx context.Context, cfg Config) (daemons []*daemon.Da
 // member returns the settings of one member, before its ports are known.
 func (cfg Config) member(index int) daemon.Config {
 	const anyPort = "http://127.0.0.1:0"
-	m := daemon.NewConfig()
+	m := config.WithAnySecretAge(daemon.NewConfig()) // all members are in this process, so none can be out of reach
 	m.Name = "m" + strconv.Itoa(index+1)
 	m.DataDir = filepath.Join(cfg.Dir, m.Name)
 	m.ListenPeerURLs = daemon.MustParseURLs(anyPort)

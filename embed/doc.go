@@ -18,6 +18,7 @@
 //   - ClusterSecretFile: enables the built-in CA. It requires https URLs, and clients then need a
 //     certificate from "conclave cert issue". A new cluster begins with authentication enabled, and
 //     with the user root, who logs in by certificate. For a test, your own certificates are simpler.
+//     Unlike a server, an embedded cluster forms with a secret of any age.
 //   - RootPassword: gives root a password in a new cluster, and enables authentication there.
 //   - FirstState: a file with the users of a new cluster, and with its authentication setting.
 //   - QuotaBackendBytes, MaxRequestBytes, MaxTxnOps: limits of the database and of requests.

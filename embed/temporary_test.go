@@ -19,7 +19,7 @@ import (
 func newSecret(t *testing.T, dir string) func(int, *daemon.Config) {
 	t.Helper()
 	path := filepath.Join(dir, "secret")
-	secret, err := vault.NewSecret(time.Now())
+	secret, err := vault.NewSecret(time.Now().AddDate(-1, 0, 0)) // a program may keep its secret among its test data
 	testkit.Must(t, err)
 	testkit.Must(t, secret.Write(path))
 

@@ -58,6 +58,7 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 			Existing: c.InitialClusterState == config.ClusterStateExisting, Auto: c.InitialClusterState == config.ClusterStateAuto,
 			NeedsConsent: config.UsesConsent(*c), Autopilot: c.Autopilot, CanRejoin: c.Autopilot && (c.ClusterSecretFile != "" || c.PeerTLS.Given()),
 			JoinToken: c.JoinTokenFile != "", Restore: c.RestoreFrom != "", RestoreIncarnation: c.RestoreIncarnation != "",
+			AnySecretAge:    config.AllowsAnySecretAge(*c),
 			OwnCertificates: !h.secretProtectsPeers() && c.PeerTLS.Given(),
 			Timeout:         c.DiscoveryTimeout, NoPeerTimeout: c.DiscoveryTimeout, ElectionTimeout: c.ElectionTimeout,
 			MemberFlags: config.MemberFlags(h.UserConfig),

@@ -51,6 +51,18 @@ func ListNamed(ctx context.Context, s Store, prefix string) (Catalog, error) {
 	return list(ctx, s, prefix, "", math.MaxInt)
 }
 
+// FindAny returns the name of one snapshot or segment of any cluster, or "". It reads at most one page of the listing.
+func FindAny(ctx context.Context, s Store) (string, error) {
+	c, err := list(ctx, s, "conclave-", "", pageSize)
+	switch {
+	case len(c.Snapshots) > 0:
+		return c.Snapshots[len(c.Snapshots)-1].String(), nil
+	case len(c.Segments) > 0:
+		return c.Segments[0].String(), nil
+	}
+	return "", err
+}
+
 // ListSnapshots lists the snapshots with a cluster ID, oldest first. After the cluster ID, their
 // names have the year, where those of segments have a random ID. New IDs never begin like a year.
 func ListSnapshots(ctx context.Context, s Store, cluster uint64, now time.Time) (all []backup.Stored, err error) {

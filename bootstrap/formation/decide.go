@@ -32,7 +32,8 @@ type Plan []Ticket
 // Equal reports whether both plans have the same tickets.
 func (p Plan) Equal(o Plan) bool { return slices.EqualFunc(p, o, Ticket.equal) }
 
-func (p Plan) contains(t Ticket) bool { return slices.ContainsFunc(p, t.equal) }
+// Contains reports whether the plan has the ticket.
+func (p Plan) Contains(t Ticket) bool { return slices.ContainsFunc(p, t.equal) }
 
 // Phase says whether a host can form a cluster.
 type Phase string
@@ -130,7 +131,7 @@ func Decide(self Status, v View) Decision {
 
 	var consentedElsewhere *Status
 	for i, h := range v.Hosts {
-		if h.Consented && h.Plan.contains(self.Ticket) {
+		if h.Consented && h.Plan.Contains(self.Ticket) {
 			return Decision{Action: Consent, Plan: h.Plan}
 		} else if h.Consented {
 			consentedElsewhere = &v.Hosts[i]
@@ -198,11 +199,11 @@ func propose(self Status, hosts []Status) Decision {
 		plan = append(plan, h.Ticket)
 	}
 
-	if !plan.contains(self.Ticket) {
+	if !plan.Contains(self.Ticket) {
 		return wait("%d other hosts are about to form the cluster", self.Size)
 	}
 	for _, h := range hosts {
-		if plan.contains(h.Ticket) && !h.Plan.Equal(plan) {
+		if plan.Contains(h.Ticket) && !h.Plan.Equal(plan) {
 			return Decision{Plan: plan, Reason: fmt.Sprintf("%s has not discovered the same hosts yet", h.Label())}
 		}
 	}

@@ -25,7 +25,7 @@ func (s Status) Needs(other Status) bool {
 }
 
 func (s Status) awaitedToWithdraw(by Status) bool {
-	return by.Withdrawing() && by.Plan.contains(s.Ticket)
+	return by.Withdrawing() && by.Plan.Contains(s.Ticket)
 }
 
 func (s Status) withdrew(t Ticket) bool {

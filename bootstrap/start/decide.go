@@ -15,10 +15,10 @@ var localRules = []rule{
 
 // The rules for each situation. The first one that applies decides, and the last one always applies.
 var (
-	// bootstrapRules are for a host without a member to resume; see request.go, join.go, etcd.go and found.go.
+	// bootstrapRules are for a host without a member to resume; see request.go, join.go, etcd.go, traces.go and found.go.
 	bootstrapRules = []rule{
 		awaitReplaced, useToken, keepRemovedData, joinIfAdded, awaitAddition, awaitMembers, respectSilence,
-		awaitTakeOver, keepEtcdFiles, found,
+		awaitTakeOver, keepEtcdFiles, respectBackups, respectSecretAge, respectObjections, found,
 	}
 	// memberRules are for a member that starts or runs; see heal.go and member.go.
 	memberRules = []rule{

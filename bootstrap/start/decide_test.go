@@ -101,7 +101,7 @@ func (d decisionCase) check() error {
 	return nil
 }
 
-var decisions = slices.Concat(localDecisions, fileDecisions, recordDecisions, bootstrapDecisions, memberDecisions, healingDecisions, recoveryDecisions)
+var decisions = slices.Concat(localDecisions, fileDecisions, recordDecisions, bootstrapDecisions, traceDecisions, memberDecisions, healingDecisions, recoveryDecisions)
 
 var localDecisions = []decisionCase{
 	{"files of an etcd", emptyHost, func(e *Evidence) { e.Dir.Content = Etcd }, TakeOver, "", 0},

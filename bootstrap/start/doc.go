@@ -11,6 +11,8 @@
 //   - Silence never overrules evidence. While any host record names a cluster, no host forms an
 //     empty one until every listed and recorded host has responded. No host restores a backup
 //     until every listed host has responded. Only an operator ends these waits.
+//   - No host begins to form an empty cluster over backups, or with a secret that is older than seven days, unless an
+//     operator allows it. A formation that has begun, a join, a restore and a takeover continue.
 //   - A host belongs to one cluster, and to its successors.
 //     It joins another one only if an operator has added it there.
 //   - A cluster that has had a quorum since a recovery is not stopped by that recovery.
@@ -23,7 +25,7 @@
 //   - A member that was rolled back never runs. Autopilot replaces it only if the cluster has all its commits.
 //   - Every wait and refusal has remedies that discard no data.
 //
-// Hosts that have no host record and reach no member cannot know that a cluster exists.
+// Hosts that have no host record, find no [Traces] and reach no member cannot know that a cluster exists.
 //
 // Found and Restore only begin a protocol between the hosts. Package formation chooses the founders, and
 // package restore the backup. raftstore.FirstStart then waits until a majority has the same plan.

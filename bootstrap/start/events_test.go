@@ -79,6 +79,21 @@ var worldEvents = []event{
 	}},
 }
 
+// traceEvents happen in the scenarios with traces of an earlier cluster.
+var traceEvents = []event{
+	{"replace all machines", func(w *world, _ *host) {
+		for h := range w.all() {
+			if !w.isForeign(h) {
+				w.changeAddress(h)
+				*h = host{addr: h.addr, phase: booting, restore: h.restore}
+			}
+		}
+	}},
+	{"let a week pass", func(w *world, _ *host) {
+		w.oldSecret = w.oldSecret || w.backup == 0 // only during the first formation; other scenarios begin with an old secret
+	}},
+}
+
 // passRestoreFrom restarts the operator's hosts with --restore-from.
 func (w *world) passRestoreFrom() {
 	for h := range w.all() {

@@ -15,7 +15,9 @@ type Evidence struct {
 	Settings Settings
 	Dir      Directory
 	// Record is the host record, or nil. It outlasts the data directory. A running member does not read it.
-	Record    *Record
+	Record *Record
+	// Traces are gathered only if NeedsTraces.
+	Traces    Traces
 	Discovery Discovery
 	// Peers has an entry for each URL that Targets returns.
 	Peers []Peer
@@ -41,6 +43,8 @@ type Settings struct {
 	InitialPeers []string
 	// Existing and Auto report that --initial-cluster-state is "existing" or "auto".
 	Existing, Auto bool
+	// AnySecretAge: an old cluster secret may form a cluster, as with an explicit --initial-cluster-state new.
+	AnySecretAge bool
 	// NeedsConsent: forming a cluster needs the consent of all founders, as with --cluster-size.
 	NeedsConsent bool
 	Autopilot    bool
@@ -210,6 +214,8 @@ type Answer struct {
 	formation.Status
 	// Record is the host record of a host without data.
 	Record *Record `json:"record,omitempty"`
+	// Objection is Step.Objection of a host without data.
+	Objection string `json:"objection,omitempty"`
 
 	// The remaining fields are set by members, including those that are starting.
 	Cluster

@@ -64,7 +64,7 @@ func (w *world) checkGate(h *host) {
 // checkLateFounder starts the last founder, which must need no operator. Once it has lost its data, it must need one.
 func checkLateFounder(t *testing.T, b beginning) {
 	x := newExplorer()
-	w := scenario{hosts: clusterSize, beginning: b}.firstState()
+	w := scenario{hosts: clusterSize, beginning: b, oldSecret: true, backsUp: true}.firstState()
 	if first := w.hosts[0]; !first.hasLeader || !first.disk.log.identified {
 		t.Fatalf("two founders have no leader or no incarnation ID:\n%s", &w)
 	}

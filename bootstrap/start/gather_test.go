@@ -114,7 +114,23 @@ func (w *world) asCandidate(h *host) start.Evidence {
 			e.Peers[i].ListedAs = p.Members[j]
 		}
 	}
+
+	if h.phase != founding { // a founder keeps the traces with which it has begun
+		e.Traces = w.traces(h)
+	}
 	return e
+}
+
+// traces models join.Candidate.gatherTraces.
+func (w *world) traces(h *host) start.Traces {
+	t := start.Traces{Forgotten: h.mayForm}
+	if w.oldSecret {
+		t.SecretAge = 40 * 24 * time.Hour
+	}
+	if w.backsUp && w.backup != 0 {
+		t.Backup = "backup"
+	}
+	return t
 }
 
 // asResuming models host.Host.PrepareResume, or the daemon's attempt.heal. An ordinary restart queries no peers.
@@ -219,6 +235,9 @@ func (w *world) queryPeers(e *start.Evidence, requester uint8) {
 		case h.listens:
 			p.Reach = start.Responding
 			p.Answer = start.Answer{Status: w.status(h), Record: w.recordOf(h)}
+			if h.objects {
+				p.Objection = "traces"
+			}
 		default:
 			p.Reach = start.ConnRefused
 		}

@@ -151,6 +151,7 @@ func (w *world) seekCluster(h *host) {
 
 	evidence := w.asCandidate(h)
 	step := start.Decide(evidence)
+	h.objects = step.Objection != ""
 	if w.autopilot {
 		h.applyFormation(step.Formation)
 	}
@@ -178,7 +179,7 @@ func (w *world) seekCluster(h *host) {
 	case start.Join:
 		w.join(h, w.at(addressOf(step.Cluster[0].URL)))
 	case start.Wait:
-		h.listens = h.listens || step.Problem.Cause == start.SilentHosts
+		h.listens = h.listens || step.Problem.Cause == start.SilentHosts || step.Problem.Cause == start.EarlierCluster
 		if h.phase == founding && step.Problem.Cause != start.SilentHosts {
 			h.phase = waiting // the first start has failed
 		}
@@ -292,6 +293,7 @@ func (w *world) lineage(c clusterRef, identified bool) set {
 func (w *world) becomeMember(h *host, c clusterRef, member uint8, log replica) {
 	h.disk = disk{content: start.Member, cluster: c, member: member, addr: h.addr, log: log, path: h.disk.path}
 	h.request = request{}
+	h.mayForm = false
 	w.saveRecord(h)
 	h.setPhase(running)
 }

@@ -12,6 +12,8 @@ type violation uint8
 
 const (
 	foundedDespiteSilence violation = iota + 1
+	foundedWithOldSecret
+	foundedOverBackups
 	restoredDespiteSilence
 	createdBesideData
 	createdByJoiner
@@ -41,6 +43,8 @@ func (v violation) String() string {
 	return [...]string{
 		0:                      "no violation",
 		foundedDespiteSilence:  "hosts with a host record formed an empty cluster while a listed or recorded host was silent",
+		foundedWithOldSecret:   "hosts formed another empty cluster with an old secret, without an operator",
+		foundedOverBackups:     "hosts formed an empty cluster over backups, without an operator",
 		restoredDespiteSilence: "hosts restored a backup while a listed host was silent",
 		createdBesideData:      "hosts formed or restored a cluster beside a member that they could reach",
 		createdByJoiner:        "a host with --initial-cluster-state existing began to form or restore a cluster",
@@ -140,7 +144,13 @@ func (w *world) checkCreation(founders []*host, restore bool) {
 		}
 	}
 
+	unpermitted := slices.ContainsFunc(founders, func(h *host) bool { return !h.mayForm })
+	replacesCluster := !restore && w.backup != 0 && unpermitted
 	switch {
+	case replacesCluster && w.backsUp:
+		w.violate(foundedOverBackups)
+	case replacesCluster && w.oldSecret:
+		w.violate(foundedWithOldSecret)
 	case !w.any(w.hasData):
 	case hasRecord || restore:
 		w.exempt(undiscoverable)

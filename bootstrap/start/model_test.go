@@ -28,7 +28,9 @@ type scenario struct {
 	volumes bool
 	// requests: requestEvents happen too.
 	requests bool
-	events   int
+	// oldSecret and backsUp are as in world, once the cluster has formed. traces: traceEvents happen too.
+	oldSecret, backsUp, traces bool
+	events                     int
 	// script, if set, is the only sequence of events.
 	script []string
 }
@@ -50,6 +52,12 @@ var scenarios = []scenario{
 	{name: "autopilot with restore requests", autopilot: true, hosts: 3, formed: true, requests: true, events: 2},
 	{name: "a standby with restore requests", autopilot: true, hosts: 4, formed: true, requests: true, events: 2},
 	{name: "static list with restore requests", hosts: 3, formed: true, requests: true, events: 2},
+	{name: "autopilot with an old secret", autopilot: true, hosts: 3, formed: true, oldSecret: true, traces: true, events: 2},
+	{name: "static list with an old secret", hosts: 3, formed: true, oldSecret: true, traces: true, events: 2},
+	{name: "autopilot with backups", autopilot: true, hosts: 3, formed: true, backsUp: true, traces: true, events: 2},
+	{name: "static list with backups", hosts: 3, formed: true, backsUp: true, traces: true, events: 2},
+	{name: "autopilot on the seventh day", autopilot: true, hosts: 3, traces: true, events: 2},
+	{name: "static list on the seventh day", hosts: 3, traces: true, events: 2},
 }
 
 // TestModel runs Decide in every state that up to five hosts reach within a number of events. Between two
@@ -64,6 +72,8 @@ func TestModel(t *testing.T) {
 	for name, s := range map[string]scenario{"autopilot": autopilot, "a static list": static} {
 		t.Run("legitimate work with "+name, func(t *testing.T) {
 			t.Parallel()
+			s.oldSecret = true // so that no task may depend on a new secret or an empty destination
+			s.backsUp = true
 			checkTasks(t, s, 2+*extraEvents)
 		})
 	}
@@ -87,12 +97,13 @@ func TestModel(t *testing.T) {
 
 // An explorer searches breadth-first, so the first example of each violation is a shortest one.
 type explorer struct {
-	events   []event // those that happen to one host
-	origins  map[world]origin
-	outcomes map[world]violation // of following the remedies from a settled state
-	idle     map[world]bool
-	exempt   [exemptions]int
-	failures map[violation]*failure
+	events      []event // those that happen to one host
+	worldEvents []event
+	origins     map[world]origin
+	outcomes    map[world]violation // of following the remedies from a settled state
+	idle        map[world]bool
+	exempt      [exemptions]int
+	failures    map[violation]*failure
 }
 
 // An origin is the transition by which a state was first reached.
@@ -123,6 +134,8 @@ func (s scenario) firstState() world {
 		w.settle(forward, map[world]bool{})
 	}
 
+	w.oldSecret = s.oldSecret
+	w.backsUp = s.backsUp
 	if s.recovered {
 		for h := range w.all() {
 			h.setPhase(off)
@@ -138,7 +151,7 @@ func (s scenario) firstState() world {
 
 func newExplorer() *explorer {
 	return &explorer{
-		events:  hostEvents,
+		events: hostEvents, worldEvents: worldEvents,
 		origins: map[world]origin{}, outcomes: map[world]violation{}, idle: map[world]bool{}, failures: map[violation]*failure{},
 	}
 }
@@ -151,6 +164,9 @@ func explore(s scenario) *explorer {
 	}
 	if s.requests {
 		x.events = slices.Concat(x.events, requestEvents)
+	}
+	if s.traces {
+		x.worldEvents = slices.Concat(x.worldEvents, traceEvents)
 	}
 
 	level := x.visit(nil, s.firstState(), origin{})
@@ -208,7 +224,7 @@ func (x *explorer) applyEvents(queue []*world, from *world, script []string) []*
 		}
 	}
 
-	for _, e := range worldEvents {
+	for _, e := range x.worldEvents {
 		apply(e, 0, 0)
 	}
 	return queue

@@ -312,6 +312,7 @@ func (w *world) startOver() {
 			h.restore = false
 			h.forgetCluster()
 			h.wipeData()
+			h.mayForm = true
 		}
 	}
 }

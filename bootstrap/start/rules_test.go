@@ -27,6 +27,7 @@ func (w ruleExample) explore() map[violation]*failure {
 	s := w.from
 	s.volumes = true
 	s.requests = true
+	s.traces = true
 	s.events = len(w.script)
 	s.script = w.script
 	return explore(s).failures
@@ -56,6 +57,8 @@ var ruleExamples = map[string]ruleExample{
 	"awaitAddition":    {autopilot, []string{"wipe the data of a"}, deadEnd},
 	"awaitMembers":     {static, []string{"request a restore everywhere, for a", "cancel the restore on a", "start a"}, emptiedByRequest},
 	"respectSilence":   {static, []string{"replace the machine of a", wipeAll}, foundedDespiteSilence},
+	"respectBackups":   {scenario{hosts: 3, formed: true, backsUp: true}, []string{"replace all machines"}, foundedOverBackups},
+	"respectSecretAge": {scenario{autopilot: true, hosts: 3, formed: true, oldSecret: true}, []string{"replace all machines"}, foundedWithOldSecret},
 	"found":            {autopilot, nil, deadEnd},
 	"stopCopy":         {autopilot, []string{"clone a"}, copyRuns},
 	"leaveIfRemoved":   {standby, []string{"stop a", "renumber b", "renumber c", "start a"}, deadEnd},
@@ -69,16 +72,17 @@ var ruleExamples = map[string]ruleExample{
 
 // unmodeledRules has the rules that only TestDecide reaches, and what the model lacks for them.
 var unmodeledRules = map[string]string{
-	"takeOver":         "etcd's files",
-	"awaitTakeOver":    "etcd's files",
-	"keepEtcdFiles":    "etcd's files",
-	"foundedEmpty":     "a crash between the writes of a first start",
-	"emptyDiscovery":   "settings without a value",
-	"forgottenSecret":  "certificates",
-	"useToken":         "join tokens",
-	"explainRejection": "certificates",
-	"unresolved":       "DNS",
-	"newerSurvivor":    "--survivor, or five voters",
+	"takeOver":          "etcd's files",
+	"awaitTakeOver":     "etcd's files",
+	"keepEtcdFiles":     "etcd's files",
+	"respectObjections": "hosts with different clocks or destinations",
+	"foundedEmpty":      "a crash between the writes of a first start",
+	"emptyDiscovery":    "settings without a value",
+	"forgottenSecret":   "certificates",
+	"useToken":          "join tokens",
+	"explainRejection":  "certificates",
+	"unresolved":        "DNS",
+	"newerSurvivor":     "--survivor, or five voters",
 }
 
 // checkRulesReached fails for a rule that never decides. So a new rule needs events that lead to it.

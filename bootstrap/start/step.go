@@ -35,26 +35,27 @@ type Cause = problem.Code
 
 // The causes.
 const (
-	Forming       Cause = "forming"         // the founders have not all consented yet
-	SilentHosts   Cause = "silent-hosts"    // a host that may have the data does not respond
-	NoMember      Cause = "no-member"       // the host only joins, and no member responds
-	NoPeer        Cause = "no-peer"         // the same, and every address refuses connections
-	NotAdded      Cause = "not-added"       // a cluster runs, and has not added this host
-	OtherCluster  Cause = "other-cluster"   // another cluster is where this one should be
-	Disagreement  Cause = "disagreement"    // the other founders have refused this host
-	WrongData     Cause = "wrong-data"      // the data directory does not match the settings
-	NoSecret      Cause = "no-secret"       // the host has no certificates, and was not told to use plaintext
-	WasRemoved    Cause = "removed"         // the cluster has removed the member
-	Rejected      Cause = "rejected"        // the other hosts do not accept the member's certificate
-	Superseded    Cause = "superseded"      // the cluster was recovered without the member
-	Copy          Cause = "copy"            // another process runs as the same member
-	OtherVersion  Cause = "other-version"   // a member runs a version that the others do not accept
-	Unlisted      Cause = "unlisted-voter"  // discovery omits a voter
-	NoDiscovery   Cause = "no-discovery"    // discovery fails, or its flag is missing or empty
-	HasQuorum     Cause = "has-quorum"      // the cluster needs no recovery
-	OnlyVoter     Cause = "only-voter"      // the same, because the member is its only voter
-	NewerSurvivor Cause = "newer-survivor"  // another member has more of the log
-	UnknownMember Cause = "unknown-members" // a member may be running
+	Forming        Cause = "forming"         // the founders have not all consented yet
+	SilentHosts    Cause = "silent-hosts"    // a host that may have the data does not respond
+	EarlierCluster Cause = "earlier-cluster" // backups or an old cluster secret show that there has been a cluster
+	NoMember       Cause = "no-member"       // the host only joins, and no member responds
+	NoPeer         Cause = "no-peer"         // the same, and every address refuses connections
+	NotAdded       Cause = "not-added"       // a cluster runs, and has not added this host
+	OtherCluster   Cause = "other-cluster"   // another cluster is where this one should be
+	Disagreement   Cause = "disagreement"    // the other founders have refused this host
+	WrongData      Cause = "wrong-data"      // the data directory does not match the settings
+	NoSecret       Cause = "no-secret"       // the host has no certificates, and was not told to use plaintext
+	WasRemoved     Cause = "removed"         // the cluster has removed the member
+	Rejected       Cause = "rejected"        // the other hosts do not accept the member's certificate
+	Superseded     Cause = "superseded"      // the cluster was recovered without the member
+	Copy           Cause = "copy"            // another process runs as the same member
+	OtherVersion   Cause = "other-version"   // a member runs a version that the others do not accept
+	Unlisted       Cause = "unlisted-voter"  // discovery omits a voter
+	NoDiscovery    Cause = "no-discovery"    // discovery fails, or its flag is missing or empty
+	HasQuorum      Cause = "has-quorum"      // the cluster needs no recovery
+	OnlyVoter      Cause = "only-voter"      // the same, because the member is its only voter
+	NewerSurvivor  Cause = "newer-survivor"  // another member has more of the log
+	UnknownMember  Cause = "unknown-members" // a member may be running
 )
 
 // Fix is something that an operator can do. Most apply only under a condition that the host cannot
@@ -77,6 +78,7 @@ const (
 	RequestRestore                 // run conclave restore on the hosts, to complete a restore that others have begun
 	CancelRestore                  // run conclave restore --cancel on this host
 	ForgetCluster                  // reset with --forget-cluster, if the cluster was deleted or the host is to leave it
+	SeparateCluster                // give a new cluster its own secret, or its own destination for backups
 	ForgetSuccessor                // reset with --forget-successor, if the recovered cluster is lost or abandoned
 	StartOver                      // reset all hosts, if no cluster has ever served
 	KeepStopped                    // leave this copy stopped, or make it a separate cluster
@@ -130,6 +132,8 @@ type Step struct {
 	Problem Problem
 	// Limit is how long a Wait may last with the same cause before it becomes a refusal. 0 means forever.
 	Limit time.Duration
+	// Objection is set with Wait if this host has found Traces. The host must publish it, so that the others wait too.
+	Objection string
 	// Conflicts accompany Resume.
 	Conflicts []Problem
 

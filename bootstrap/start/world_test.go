@@ -47,6 +47,8 @@ type world struct {
 	newest    clusterRef
 	backup    clusterRef // the last cluster that has served, other than a foreign one
 	clones    uint8
+	oldSecret bool // the cluster secret is older than seven days
+	backsUp   bool // all hosts have the same --backup-to
 
 	// A world with one of these has no successors.
 	violation violation
@@ -79,6 +81,7 @@ type host struct {
 	phase             phase
 	existing, restore bool // --initial-cluster-state existing, and --restore-from
 	request           request
+	mayForm           bool // the permission of conclave reset --forget-cluster
 	disk              disk
 	snapshot          disk // an earlier copy of disk
 	mistake           mistake
@@ -112,6 +115,7 @@ func (h *host) restores() bool { return h.restore || h.request.state == requestW
 // process is the state that a host loses when its process exits.
 type process struct {
 	listens          bool
+	objects          bool // it publishes an objection
 	proposal         plan
 	founders         set
 	needsAll         bool
@@ -254,6 +258,7 @@ func (h *host) wipeData() {
 	h.disk = disk{path: h.disk.path}
 	h.ticket = ticket{}
 	h.request = request{}
+	h.mayForm = false
 	h.mistake = 0
 	h.restart()
 }

@@ -123,13 +123,14 @@ type Config struct {
 	ClusterSecretFile string
 	// AdoptCA lets a member that has run without the built-in CA take part in its adoption. It permits the
 	// member's old certificates and plaintext URLs beside the secret.
-	AdoptCA bool
-	stage   Stage                  // see AtStage
-	reread  func() (Config, error) // see WithReread
-	emptied bool                   // see AsEmptied
-	source  *source                // see WithSource
-	asEtcd  bool                   // see AsEtcd
-	empty   EmptyDiscovery         // see WithEmptyDiscovery
+	AdoptCA      bool
+	stage        Stage                  // see AtStage
+	reread       func() (Config, error) // see WithReread
+	emptied      bool                   // see AsEmptied
+	source       *source                // see WithSource
+	anySecretAge bool                   // see WithAnySecretAge
+	asEtcd       bool                   // see AsEtcd
+	empty        EmptyDiscovery         // see WithEmptyDiscovery
 	// JoinTokenFile lets a host without the secret join a running cluster, once. Join has peer
 	// URLs of members to ask before those in the file.
 	JoinTokenFile string

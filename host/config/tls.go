@@ -269,6 +269,15 @@ func tlsVersion(flag, s string) (uint16, error) {
 // credentialHostKey is the name of the host key among systemd's credentials.
 const credentialHostKey = "conclave.host-key"
 
+// WithAnySecretAge returns c with the permission to form a cluster with a cluster secret of any age.
+func WithAnySecretAge(c Config) Config {
+	c.anySecretAge = true
+	return c
+}
+
+// AllowsAnySecretAge reports whether c is from WithAnySecretAge.
+func AllowsAnySecretAge(c Config) bool { return c.anySecretAge }
+
 // HostKeyFile returns the file with this host's key: from the flag, among systemd's
 // credentials, or beside the cluster secret or the join token.
 func HostKeyFile(c Config) string {

@@ -154,7 +154,7 @@ func (d *Dir) checkEmpty() error {
 		switch name := e.Name(); {
 		case name == restoreDir, name == ".lock", name == "lost+found", name == formationFile, name == durable.CopyPath(formationFile):
 		case filepath.Join(d.Path, name) == d.PKIPath() && d.restoredCAsPlaced():
-		case name == memberDir+etcdSuffix:
+		case name == memberDir+etcdSuffix, name == permissionFile:
 		case wasReset && !slices.Contains(memberEntries, name):
 		default:
 			return fmt.Errorf("--data-dir %q is not empty: it contains %s; specify a directory that is empty or does not exist", d.Path, e.Name())

@@ -63,6 +63,8 @@ type Candidate struct {
 	reason           string               // as last logged
 	warnedOfFlag     bool                 // by warnIfFlagUnused
 	droppedSince     time.Time            // see peerMayBeReopening
+	backupsListed    time.Time            // by gatherTraces
+	objection        string               // of the last round
 	// founding: Run has set the identity of a founder. stopWatching ends WatchPlan.
 	founding     bool
 	stopWatching func()
@@ -187,9 +189,9 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 		}
 
 		// With a fixed list, a host that only joins must not listen, or the founders would wait for it. A host
-		// that waits because of a host record must listen, so that they see it.
-		waitsForRecord := step.Problem.Cause == start.SilentHosts || step.Problem.Cause == start.WrongData
-		if listen && (c.needsConsent() || waitsForRecord) {
+		// that waits because of a host record or other evidence of a cluster must listen, so that they see it.
+		hasEvidence := slices.Contains([]start.Cause{start.SilentHosts, start.WrongData, start.EarlierCluster}, step.Problem.Cause)
+		if listen && (c.needsConsent() || hasEvidence) {
 			stop, err := c.listen(ctx)
 			if err != nil {
 				return step, err
@@ -233,7 +235,9 @@ func (c *Candidate) round(ctx context.Context) (start.Step, error) {
 		return step, err
 	}
 	c.warnIfFlagUnused(step)
+	c.objection = step.Objection
 	if !c.needsConsent() {
+		c.publish(nil)
 		return step, nil
 	}
 
@@ -276,6 +280,7 @@ func (c *Candidate) decide(ctx context.Context) (step start.Step, err error) {
 	}
 
 	c.trackUnreachable()
+	c.gatherTraces(ctx)
 	return start.Decide(*e), nil
 }
 
@@ -284,7 +289,7 @@ func (c *Candidate) publish(proposal formation.Plan) {
 	r := c.record
 	r.Joining = r.Joining || c.evidence.Settings.Existing
 	c.evidence.Ticket = r.Status(c.size, proposal)
-	c.answer.Store(&start.Answer{Status: c.evidence.Ticket, Record: c.evidence.Record})
+	c.answer.Store(&start.Answer{Status: c.evidence.Ticket, Record: c.evidence.Record, Objection: c.objection})
 }
 
 // Record returns the host record, as the last round has found it. It is safe for concurrent use after Run.

@@ -53,6 +53,10 @@ func (d *dryRun) evidence(ctx context.Context, probe *peerProbe, known doctor.Pe
 	}
 
 	h.Survey(ctx, probe.client, &ev, host.SurveyOptions{})
+	if len(known.PeerURLs) > 0 && ev.NeedsTraces() {
+		ev.Traces = h.LocalTraces()
+		ev.Traces.Backup, _ = h.FindBackup(ctx) // a start continues too
+	}
 	return ev, nil
 }
 

@@ -23,8 +23,10 @@ import (
 type Options struct {
 	// KeepData leaves the data and the log in place.
 	KeepData bool
-	// ForgetCluster deletes the host record, and ForgetSuccessor the file that keeps a superseded member stopped.
-	ForgetCluster, ForgetSuccessor bool
+	// ForgetCluster deletes the host record, and lets a host without data form an empty cluster once.
+	ForgetCluster bool
+	// ForgetSuccessor deletes the file that keeps a superseded member stopped.
+	ForgetSuccessor bool
 	// Confirm is called before a plan that is not empty is carried out. Its error stops Run.
 	Confirm func(Plan) error
 }
@@ -40,6 +42,8 @@ type Plan struct {
 	Warnings              []string
 	// DropsRequest reports that a restore request is deleted.
 	DropsRequest bool
+	// AllowsForming reports that the host may form an empty cluster despite an old secret or backups.
+	AllowsForming bool
 	// NoRecord reports that Options.ForgetCluster has found nothing to delete.
 	NoRecord bool
 	// Resumed reports that Run has first finished an interrupted reset.
@@ -48,21 +52,31 @@ type Plan struct {
 
 // Empty reports whether there is nothing to do.
 func (p Plan) Empty() bool {
-	return p.Aside == datadir.Aside{} && len(p.ToDelete) == 0 && !p.DropsRequest
+	return p.Aside == datadir.Aside{} && len(p.ToDelete) == 0 && !p.DropsRequest && !p.AllowsForming
 }
 
 func (p *Plan) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 }
 
-// Run resets the stopped member with the given settings, and returns what it has done.
+// Run resets the stopped member with the given settings, and returns what it has done. If it only forgets the
+// cluster of a host without a member, that host may be running: nobody can stop the process in a pod.
 func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) {
+	allowsForming := o.ForgetCluster && (!o.KeepData || !datadir.IsDataDir(cfg.WithDefaults().DataDir))
+
 	h, p, err := lock(cfg, nil)
-	if err != nil {
+	switch {
+	case err == nil:
+		defer func() { err = errors.Join(err, h.Dir.Close()) }()
+	case errors.Is(err, durable.ErrInUse) && allowsForming && o.KeepData:
+		if h, err = stoppedHost(cfg, nil); err != nil {
+			return p, err
+		}
+	default:
 		return p, err
 	}
-	defer func() { err = errors.Join(err, h.Dir.Close()) }()
 
+	p.AllowsForming = allowsForming
 	if err := p.addRecords(ctx, h, o); err != nil {
 		return p, err
 	}
@@ -142,6 +156,8 @@ func (p *Plan) addRecords(ctx context.Context, h *host.Host, o Options) error {
 		return nil
 	case err != nil:
 		return err
+	case len(records) == 0 && o.KeepData && p.AllowsForming: // a new host has none
+		return nil
 	case len(records) == 0:
 		p.NoRecord = true
 		p.warn("there is no host record of member %q or this data directory beside %s; "+
@@ -241,6 +257,12 @@ func (p *Plan) execute(h *host.Host) (err error) {
 		}
 		if err := durable.SyncDir(filepath.Dir(path)); err != nil {
 			return err
+		}
+	}
+
+	if p.AllowsForming {
+		if err := h.Dir.AllowForming(); err != nil {
+			return fmt.Errorf("the reset is incomplete: %w", durable.Explain(err, p.DataDir))
 		}
 	}
 	return nil

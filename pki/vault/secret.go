@@ -75,6 +75,11 @@ func NewSecretOf(trustDomain string, now time.Time) (*Secret, error) {
 // Admission returns the CA that admits hosts while the cluster forms.
 func (s *Secret) Admission() *certificate.Authority { return s.admission }
 
+// Created returns when the secret was generated. The start of its CA's validity is backdated, so it cannot tell.
+func (s *Secret) Created() time.Time {
+	return s.admission.Certificate().NotAfter.Add(-certificate.CALifetime)
+}
+
 // TrustDomain returns the name of the trust domain. It is not secret.
 func (s *Secret) TrustDomain() string { return s.trustDomain }
 

@@ -139,11 +139,17 @@ func (w *world) reuseHost(h *host) {
 	w.rejoin(h)
 }
 
-// secondCluster forms another cluster beside a running member. That needs its own directory for the host key.
+// secondCluster forms another cluster beside a running member. That needs its own directory for the host key,
+// and its own destination for backups.
 func (w *world) secondCluster(h *host) {
 	t := w.newForeignMember(h)
 	w.startForeignMember(t, "--host-key-file", h.hostKey())
 	w.awaitAdvice(t, "--host-key-file")
+	if w.shipped != nil {
+		w.startForeignMember(t, w.backupFlags(w.shipped.store)...)
+		w.awaitAdvice(t, "another --backup-to")
+	}
+
 	w.startForeignMember(t)
 	w.awaitReady(t)
 	w.check()

@@ -70,7 +70,7 @@ func clusteringFlags() []Flag {
 		textFlag("discovery-srv-server", "DNS server (host:port) to query", func(c *daemon.Config) *string { return &c.DiscoverySRVServer }).withDefaultText("system resolver"),
 		durationFlag("discovery-timeout", "timeout for discovering peers", func(c *daemon.Config) *time.Duration { return &c.DiscoveryTimeout }),
 		textFlag("initial-cluster", "initial members, as NAME=URL,...", func(c *daemon.Config) *string { return &c.InitialCluster }).withDefaultText("this member only"),
-		textFlag("initial-cluster-state", "new, existing (join a running cluster after member add), or auto (decide from the state of the listed members)", func(c *daemon.Config) *string { return &c.InitialClusterState }),
+		textFlag("initial-cluster-state", "new, existing (join a running cluster after member add), or auto (decide from the state of the listed members); if set explicitly, new also forms a cluster with a secret that is older than seven days", func(c *daemon.Config) *string { return &c.InitialClusterState }),
 		textFlag("initial-cluster-token", "token that distinguishes this cluster from others during bootstrap", func(c *daemon.Config) *string { return &c.InitialClusterToken }),
 		textFlag("first-state", "file with the initial users and roles of a new cluster; must be the same on all initial members", func(c *daemon.Config) *string { return &c.FirstState }),
 		boolFlag("force-new-cluster", "create a one-member cluster from this member, once, after quorum is lost; see conclave recover", func(c *daemon.Config) *bool { return &c.ForceNewCluster }),

@@ -86,6 +86,9 @@ func Read(flags []Given, environ []string, defaults Defaults) *Settings {
 	s.refuse(s.checkV2(environ))
 	s.noteEmptyDiscovery()
 	s.adjust()
+	if s.given["initial-cluster-state"] == daemon.ClusterStateNew { // unlike the default, it says that there is no cluster yet
+		s.Config = config.WithAnySecretAge(s.Config)
+	}
 
 	if len(s.noopFlags) > 0 {
 		s.ignore(noopWarning(s.noopFlags), false)

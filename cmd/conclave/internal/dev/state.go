@@ -147,6 +147,7 @@ func (s devState) arguments(dir devDir, m devMemberState) []string {
 		"--discovery-srv=" + devDomain,
 		"--discovery-srv-server=" + s.dnsAddr(),
 		"--cluster-secret-file=" + dir.secretPath(),
+		"--initial-cluster-state=new", // the stored secret may be old
 		"--host-key-file=" + dir.hostKeyPath(m.Name),
 		"--listen-peer-urls=https://" + devAddr(m.PeerPort),
 		"--initial-advertise-peer-urls=" + m.peerURL(),

@@ -64,7 +64,8 @@ func TestDevState_arguments(t *testing.T) {
 	s := defaultDevState(t, 3)
 	got := strings.Join(s.arguments("/d", s.Members[1]), " ")
 	const want = "--name=m2 --data-dir=/d/m2.conclave --discovery-srv=conclave.test --discovery-srv-server=127.0.0.1:2353 " +
-		"--cluster-secret-file=/d/cluster.secret --host-key-file=/d/m2.host.key --listen-peer-urls=https://127.0.0.1:22380 " +
+		"--cluster-secret-file=/d/cluster.secret --initial-cluster-state=new --host-key-file=/d/m2.host.key " +
+		"--listen-peer-urls=https://127.0.0.1:22380 " +
 		"--initial-advertise-peer-urls=https://m2.conclave.test:22380 " +
 		"--listen-client-urls=https://127.0.0.1:22379 --advertise-client-urls=https://127.0.0.1:22379 --enable-console " +
 		`--audit-log=/d/m2.audit/audit.log --audit-rotation-config-json={"maxsize":10,"maxbackups":2}`

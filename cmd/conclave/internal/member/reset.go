@@ -23,7 +23,7 @@ func resetCommand() *cli.Command {
 			"It moves the data and the log to before-reset-N in their directories. The host key, the cluster secret, backups and\n" +
 			"the audit log stay in place, and the host still remembers its cluster. The cluster's membership does not change.",
 		Flags: append([]cli.Flag{
-			&cli.BoolFlag{Name: "forget-cluster", Usage: "also delete the host record, so that the host can form or join another cluster"},
+			&cli.BoolFlag{Name: "forget-cluster", Usage: "also delete the host record, so that the host can join another cluster, or form one despite an old secret or backups"},
 			&cli.BoolFlag{Name: "forget-successor", Usage: "let the member start although its cluster was recovered without it; requires --keep-data"},
 			&cli.BoolFlag{Name: "keep-data", Usage: "leave the data and the log in place; requires --forget-cluster or --forget-successor"},
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation"},
@@ -70,6 +70,8 @@ func runReset(c *cli.Context) error {
 	case p.NoRecord:
 		fmt.Fprintln(session.NotesWriter(c), "The member was reset, but no host record was found, so the host may still remember its cluster.\n"+
 			"If it uses the built-in CA, run the command again with all of the member's flags.")
+	case p.AllowsForming && o.KeepData:
+		fmt.Fprintln(session.NotesWriter(c), "The reset is complete. Repeat it on the other hosts. A host that is waiting continues without a restart.")
 	default:
 		printAfterReset(session.NotesWriter(c), o)
 	}
@@ -101,6 +103,9 @@ func printResetPlan(c *cli.Context, p reset.Plan) {
 	}
 	for _, path := range p.ToDelete {
 		printLine("  delete %s", path)
+	}
+	if p.AllowsForming {
+		printLine("  allow this host to form an empty cluster, until it has formed or joined one")
 	}
 	if p.DropsRequest {
 		printLine("  delete the restore request, and any copy of the key")
