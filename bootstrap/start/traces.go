@@ -104,7 +104,7 @@ func (e Evidence) earlierClusterProblem() Problem {
 
 	return p.orRestore("if all its disks are lost").
 		or(SeparateCluster, "for a separate cluster, restart all its hosts with %s", e.separateSettings()).
-		or(ForgetCluster, "only if there never was a cluster, or you have deleted it on purpose, in this host's shell or container").
+		or(ForgetCluster, "only if no cluster has ever existed, or you have deleted it on purpose, in this host's shell or container").
 		runOnHost("reset", "--forget-cluster", "--keep-data", "--yes").
 		then("do the same for the other waiting hosts, with the commands in their logs")
 }

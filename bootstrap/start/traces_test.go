@@ -89,3 +89,14 @@ func TestNeedsTraces_onlyForAnEmptyCluster(t *testing.T) {
 		t.Error("a host that has found its cluster looks for traces")
 	}
 }
+
+// A command without the member's flags would reset another directory, and the host would keep waiting.
+func TestTraces_resetFindsThisHost(t *testing.T) {
+	e := withTraces()
+	e.Settings.MemberFlags = func([]string) []string { return []string{"--data-dir", "/data"} }
+
+	const want = "conclave reset --forget-cluster --keep-data --yes --data-dir /data"
+	if got := Decide(e).Problem.Error(); !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
