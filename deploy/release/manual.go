@@ -19,7 +19,7 @@ func (s source) manual() (names []string) {
 		found, _ := fs.Glob(os.DirFS(s.root), pattern) // fails only for an invalid pattern
 		names = append(names, found...)
 	}
-	for _, dir := range []string{"containers", "dns", "firewall", "kubernetes", "monitoring"} {
+	for _, dir := range []string{"ansible", "containers", "dns", "firewall", "kubernetes", "monitoring"} {
 		_ = fs.WalkDir(os.DirFS(s.root), "deploy/"+dir, func(name string, d fs.DirEntry, err error) error { // the function returns no error
 			if err == nil && !d.IsDir() && isExample(name) {
 				names = append(names, name)

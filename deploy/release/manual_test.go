@@ -25,7 +25,10 @@ func TestManual_inPackagesAndArchives(t *testing.T) {
 		}
 	}
 
-	want := []string{"README.md", "CHANGELOG.md", "docs/recovery.md", "deploy/firewall/conclave.nft", "deploy/monitoring/alerts.yaml", "deploy/kubernetes/chart/templates/_pod.tpl"}
+	want := []string{
+		"README.md", "CHANGELOG.md", "docs/recovery.md", "deploy/ansible/playbook.yaml", "deploy/ansible/tasks/install.yaml",
+		"deploy/firewall/conclave.nft", "deploy/monitoring/alerts.yaml", "deploy/kubernetes/chart/templates/_pod.tpl",
+	}
 	if err := fs.WalkDir(os.DirFS(src.root), "docs", func(name string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() && d.Name() != "conclave.1" && !strings.HasPrefix(d.Name(), ".") {
 			want = append(want, name)

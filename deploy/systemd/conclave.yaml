@@ -18,6 +18,8 @@ cluster-secret-file: /etc/conclave/cluster.secret
 #peer-trusted-ca-file: /etc/conclave/ca.pem
 #peer-client-cert-auth: true
 #key-passphrase-file: /run/credentials/conclave.service/key-passphrase
+# With your own certificates, also set this once the cluster has formed, so that a host without data only joins it.
+#initial-cluster-state: existing
 
 # How the hosts find each other. Without SRV records or a static list, this host forms a one-member cluster.
 # For SRV records, set all three; see /usr/share/doc/conclave/docs/production.md.
@@ -25,16 +27,14 @@ cluster-secret-file: /etc/conclave/cluster.secret
 #cluster-size: 3
 #autopilot: true
 
-# Set this once the cluster has formed, so that a host without data only joins it.
-#initial-cluster-state: existing
-
-# A static list, instead of SRV records.
+# A static list, instead of SRV records. Each host finds its own entry by its addresses.
+#initial-cluster: m1=https://192.0.2.1:2380,m2=https://192.0.2.2:2380,m3=https://192.0.2.3:2380
+# With your own certificates, each host also needs its name and URLs.
 #name: m1
 #initial-advertise-peer-urls: https://192.0.2.1:2380
 #listen-peer-urls: https://192.0.2.1:2380
 #advertise-client-urls: https://192.0.2.1:2379
 #listen-client-urls: https://192.0.2.1:2379,https://127.0.0.1:2379
-#initial-cluster: m1=https://192.0.2.1:2380,m2=https://192.0.2.2:2380,m3=https://192.0.2.3:2380
 
 # Destination of automatic backups. A directory on another disk, or S3, survives more failures.
 #backup-to: /var/lib/conclave-backup

@@ -62,27 +62,38 @@ func TestGuide_teamAccess(t *testing.T) {
 	)
 }
 
-// The README and the packaged file have the production guide's settings. In the file they must be comments: an upgrade
-// replaces an unedited file, and must not change what its member does.
+// The README, the example inventory and the packaged file have the production guide's settings. In the packaged file, all but the
+// paths must be comments: an upgrade replaces an unedited file, and must not change what its member does.
 func TestGuide_oneRecipe(t *testing.T) {
 	readme := readFile(t, "README.md")
 	packaged := readFile(t, "deploy/systemd/conclave.yaml")
-	for _, block := range testkit.ReadPage(t, root, production).Blocks("yaml") {
-		for line := range strings.Lines(strings.TrimSpace(block)) {
-			setting := strings.TrimSpace(line)
-			if strings.HasPrefix(setting, "backup-") {
-				continue
+	inventory := readFile(t, "deploy/ansible/inventory.yaml")
+	for line := range strings.Lines(testkit.ReadPage(t, root, production).BlockWith("discovery-srv:")) {
+		setting := strings.TrimSpace(line)
+		name, _, _ := strings.Cut(setting, ":")
+		if name == "" || strings.HasPrefix(name, "backup-") {
+			continue
+		}
+
+		if name == "data-dir" || name == "cluster-secret-file" {
+			if !strings.Contains(packaged, "\n"+setting+"\n") {
+				t.Errorf("conclave.yaml lacks %s", setting)
 			}
-			if !strings.Contains(packaged, "\n#"+setting+"\n") {
-				t.Errorf("conclave.yaml lacks #%s", setting)
-			}
-			if strings.HasPrefix(setting, "audit-") { // the README only forms the cluster
-				continue
-			}
-			flag := "--" + strings.NewReplacer(": true", "", ": ", " ").Replace(setting)
-			if !strings.Contains(readme, flag) {
-				t.Errorf("README.md lacks %s", flag)
-			}
+			continue
+		}
+
+		if !strings.Contains(packaged, "\n#"+setting+"\n") {
+			t.Errorf("conclave.yaml lacks #%s", setting)
+		}
+		if !strings.Contains(inventory, " "+setting+"\n") {
+			t.Errorf("inventory.yaml lacks %s", setting)
+		}
+		if strings.HasPrefix(name, "audit-") { // the README only forms the cluster
+			continue
+		}
+		flag := "--" + strings.NewReplacer(": true", "", ": ", " ").Replace(setting)
+		if !strings.Contains(readme, flag) {
+			t.Errorf("README.md lacks %s", flag)
 		}
 	}
 }

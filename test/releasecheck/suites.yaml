@@ -120,7 +120,7 @@
 
 - name: runtimes
   group: interop
-  about: The images, Compose files and units on real Docker and systemd; RUN selects tests (root)
+  about: The images, Compose files, units and playbook on real Docker and systemd; RUN selects tests (root)
   run: |
     make interop-programs
     .ci/install runc mmdebstrap debian-archive-keyring skopeo podman

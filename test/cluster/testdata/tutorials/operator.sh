@@ -39,7 +39,7 @@ for n in 0 1 2 3; do
 	chmod a+r "$HOSTS/infra$n"/etc/*
 	echo 'discovery-srv: etcd.example.com' >>"$HOSTS/infra$n/etc/conclave/conclave.yaml"
 done
-typed infra0 production.md 'conclave cluster-secret new --out /etc/conclave/cluster.secret'
+typed infra0 production.md 'conclave cluster-secret new --if-missing --out cluster.secret' cluster.secret=/etc/conclave/cluster.secret
 for n in 1 2 3; do
 	install -m 600 "$HOSTS"/infra{0,$n}/etc/conclave/cluster.secret
 done
@@ -121,6 +121,6 @@ healthy infra0 infra1 infra2
 # operations.md and monitoring.md
 again typed infra0 operations.md 'conclave doctor   ' | expect 'data-directory' 'is the leader of 3 voters'
 typed infra0 operations.md 'conclave debug raft --cluster' | expect ', leader' ', follower'
-typed infra0 production.md "conclave cert issue prometheus --lifetime 1y --out prometheus"
+typed infra0 production.md "conclave cert issue prometheus --if-missing --lifetime 1y --out prometheus"
 on infra0 curl --silent --cacert prometheus/ca.pem --cert prometheus/prometheus.pem --key prometheus/prometheus-key.pem \
 	https://127.0.0.1:2379/metrics | expect 'etcd_server_has_leader 1'

@@ -12,18 +12,20 @@ import (
 	"github.com/conclave-kv/conclave/test/external/runtimes/hosts"
 )
 
-const restoreGuide = "docs/restore.md"
+const (
+	restoreGuide = "docs/restore.md"
+	// guideDiscovery has the lines of the production guide by which hosts find each other.
+	guideDiscovery = "discovery-srv: example.com\ncluster-size: 3\nautopilot: true"
+)
 
 // The backups are restored, and then a snapshot of etcd replaces them.
 func TestSystemd_restoreWithStaticList(t *testing.T) {
-	p := newProduction(t, 3)
+	p := newProduction(t, 3, installPackage)
 	var list []string
 	for _, h := range p.members {
 		list = append(list, h.Name+"=https://"+h.Addr+":2380")
 	}
-	p.addAddresses()
-	p.addSettings("initial-cluster: " + strings.Join(list, ",") + "\n")
-	p.startWithBackups()
+	p.startWithBackups(guideDiscovery, "initial-cluster: "+strings.Join(list, ","))
 	p.restoreNewest()
 
 	// The warning below needs backups that are ahead of the snapshot. Both restores raise the
@@ -57,19 +59,17 @@ func TestSystemd_restoreWithStaticList(t *testing.T) {
 }
 
 func TestSystemd_restoreWithDiscoveryURL(t *testing.T) {
-	p := newProduction(t, 3)
+	p := newProduction(t, 3, installPackage)
 	p.workstation.Daemon("discovery", "conclave discovery serve --listen-discovery-urls http://0.0.0.0:8087")
 	url := p.workstation.Until(timeout, "curl --fail 'http://"+p.workstation.Addr+":8087/new?size=3'")
-	p.addSettings("discovery: " + strings.TrimSpace(url) + "\n")
-	p.startWithBackups()
+	p.startWithBackups(guideDiscovery, "discovery: "+strings.TrimSpace(url))
 	p.restoreNewest()
 }
 
 // One of the four hosts is a standby. The second time, the operator forgets a member.
 func TestSystemd_restoreWithStandbyAndForgottenHost(t *testing.T) {
-	p := newProduction(t, 4)
+	p := newProduction(t, 4, installPackage)
 	p.publishRecords()
-	p.addSettings(p.block("discovery-srv:"))
 	p.startWithBackups()
 	p.workstation.Until(timeout, "conclave status | grep -i standby")
 	p.restoreNewest()
@@ -100,25 +100,9 @@ func TestSystemd_restoreWithStandbyAndForgottenHost(t *testing.T) {
 	expect(t, p.workstation, "conclave get --print-value-only state", "forgotten")
 }
 
-// addAddresses sets each host's name and URLs.
-func (p production) addAddresses() {
-	for _, h := range p.members {
-		h.Run(fmt.Sprintf(`cat >>%s <<-END
-			name: %s
-			initial-advertise-peer-urls: https://%[3]s:2380
-			listen-peer-urls: https://%[3]s:2380
-			advertise-client-urls: https://%[3]s:2379
-			listen-client-urls: https://%[3]s:2379,https://127.0.0.1:2379
-			END`, settingsFile, h.Name, h.Addr))
-	}
-}
-
-// startWithBackups follows the production guide from the secret to the backups, and starts a client.
-func (p production) startWithBackups() {
-	bucket := p.createBucket()
-	p.formCluster()
-	p.connectAsRoot()
-	p.backUp(bucket)
+// startWithBackups follows the production guide, with the pairs replaced in its settings, and starts a client.
+func (p production) startWithBackups(pairs ...string) {
+	p.followGuide(pairs...)
 	p.startWriter()
 }
 

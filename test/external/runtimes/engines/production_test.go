@@ -16,6 +16,7 @@ const (
 	settingsFile    = "/etc/conclave/conclave.yaml"
 	secretFile      = "/etc/conclave/cluster.secret"
 	guideBucket     = "s3://backups/prod"
+	showProcess     = "systemctl show --property MainPID conclave"
 	allHealthy      = "conclave status | grep 'Healthy: 3 of 3 members, tolerates 1 failure'"
 )
 
@@ -24,33 +25,56 @@ type production struct {
 	t           *testing.T
 	members     []*hosts.Host
 	workstation *hosts.Host
+	bucket      string // the URL that stands for guideBucket
 }
 
-// newProduction returns a workstation and the hosts m1, m2 and so on, on which conclave has not started.
-func newProduction(t *testing.T, members int) production {
+// newProduction returns a workstation, a bucket and the hosts m1, m2 and so on, on which conclave has not started.
+// The tests have no network, so run `.ci/tool seaweedfs` first.
+func newProduction(t *testing.T, members int, start func(*testing.T, string) *hosts.Host) production {
 	p := production{t: t, workstation: installPackage(t, "workstation")}
+	p.bucket = p.createBucket()
+	p.workstation.Run("ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519")
+
 	for i := range members {
-		p.members = append(p.members, installPackage(t, fmt.Sprint("m", i+1)))
+		h := start(t, fmt.Sprint("m", i+1))
+		p.allowSSH(h)
+		p.members = append(p.members, h)
 	}
 	return p
 }
 
-// Three hosts and a workstation follow the production guide. The test has no network, so run `.ci/tool seaweedfs` first.
+// allowSSH lets the workstation log in to a host by its name, as a user who may run sudo.
+func (p production) allowSSH(h *hosts.Host) {
+	h.Run("useradd --create-home admin")
+	h.WriteFile("/etc/sudoers.d/admin", "admin ALL=(ALL) NOPASSWD: ALL\n")
+	h.WriteFile("/home/admin/.ssh/authorized_keys", p.workstation.Run("cat .ssh/id_ed25519.pub"))
+
+	p.workstation.Run(fmt.Sprintf(`cat >>.ssh/config <<-END
+		Host %s
+		HostName %s
+		User admin
+		StrictHostKeyChecking accept-new
+		END`, h.Name, h.Addr))
+	p.workstation.Until(timeout, "ssh "+h.Name+" sudo true")
+}
+
+// Three hosts and a workstation follow the production guide twice. The second time changes no key, file or process.
 func TestSystemd_productionGuide(t *testing.T) {
-	p := newProduction(t, 3)
+	p := newProduction(t, 3, installPackage)
 	last := p.members[2]
-
-	bucket := p.createBucket()
 	p.publishRecords()
-	p.addSettings(p.block("discovery-srv:"))
-	p.formCluster()
 
-	p.connectAsRoot()
-	p.renewFromTimer()
-	p.backUp(bucket)
-	if metrics := p.workstation.Run(p.block("issue prometheus")); !strings.Contains(metrics, "etcd_server_has_leader 1") {
-		t.Errorf("the metrics show no leader:\n%s", metrics)
+	p.followGuide()
+	p.monitor()
+	before := p.fingerprint()
+
+	p.followGuide()
+	p.monitor()
+	if after := p.fingerprint(); after != before {
+		t.Errorf("the repetition has changed\n%s\nto\n%s", before, after)
 	}
+
+	p.renewFromTimer()
 
 	// The checklist. The host that reboots has had its package upgraded.
 	for _, h := range p.members {
@@ -68,13 +92,6 @@ func TestSystemd_productionGuide(t *testing.T) {
 func (p production) block(text string, pairs ...string) string {
 	p.t.Helper()
 	return docBlock(p.t, productionGuide, text, pairs...)
-}
-
-// addSettings appends to conclave.yaml on every member's host.
-func (p production) addSettings(lines string) {
-	for _, h := range p.members {
-		h.Run("cat >>" + settingsFile + " <<'END'\n" + lines + "END")
-	}
 }
 
 // sendFile stands in for scp -p.
@@ -102,26 +119,57 @@ func (p production) publishRecords() {
 	p.workstation.Until(timeout, "getent hosts m1.example.com")
 }
 
-func (p production) formCluster() {
-	first := p.members[0]
-	first.Run(p.block("cluster-secret new"))
-	for _, h := range p.members[1:] {
-		sendFile(first, secretFile, h, filepath.Dir(secretFile))
-	}
+// followGuide runs the guide from the keys to the test of a restore. The pairs are replaced in conclave.yaml.
+func (p production) followGuide(pairs ...string) {
+	h := p.workstation
+	publicKey := p.generateKeys()
+	h.WriteFile("conclave.yaml", p.block("discovery-srv:", append(pairs, "age1...", publicKey, guideBucket, p.bucket)...))
 
-	for _, h := range p.members {
-		h.Run(p.block("systemctl enable"))
+	var names []string
+	for _, member := range p.members {
+		names = append(names, member.Name)
 	}
-	first.Until(timeout, allHealthy)
-	expect(p.t, first, "ps -o user= -C conclave", "conclave")
-	p.addSettings(p.block("initial-cluster-state:"))
+	h.Run(p.block("systemctl enable", "m1 m2 m3", strings.Join(names, " ")))
+	h.Run(findMatches(p.t, productionGuide, `\$ (ssh .* status --wait) .*`)[0] + " " + timeout.String())
+	expect(p.t, p.members[0], "ps -o user= -C conclave", "conclave")
+
+	p.connectAsRoot()
+	p.testRestore()
+}
+
+// generateKeys writes the workstation's secret files, and returns the backup's public key.
+func (p production) generateKeys() string {
+	p.workstation.WriteFile("s3.ini", p.block("aws_access_key_id"))
+	p.workstation.Run("chmod 600 s3.ini")
+	return regexp.MustCompile(`age1\w+`).FindString(p.workstation.Run(p.block("snapshot keygen")))
 }
 
 func (p production) connectAsRoot() {
-	overSSH, local, _ := strings.Cut(p.block("--save-context prod", "ssh m1 sudo ", ""), "|")
-	p.members[0].Run(overSSH + ">/share/pipe")
-	p.workstation.Run("exec </share/pipe; rm /share/pipe" + local)
+	p.workstation.Run(p.block("--save-context prod"))
 	expect(p.t, p.workstation, "conclave put greeting hello", "OK")
+}
+
+func (p production) testRestore() {
+	p.workstation.Run(p.block("recovery-key new"))
+	if report := p.workstation.Run(p.block("--dry-run", guideBucket, p.bucket)); !strings.Contains(report, "The CAs are kept") {
+		p.t.Errorf("a restore would not keep the certificates valid:\n%s", report)
+	}
+}
+
+func (p production) monitor() {
+	if metrics := p.workstation.Run(p.block("issue prometheus")); !strings.Contains(metrics, "etcd_server_has_leader 1") {
+		p.t.Errorf("the metrics show no leader:\n%s", metrics)
+	}
+}
+
+// fingerprint identifies the keys, certificates, usable join tokens and processes that the guide creates.
+func (p production) fingerprint() string {
+	state := p.workstation.Run(`sha256sum cluster.secret *.key prometheus/*.pem $(find .config/conclave -name '*.pem')
+		conclave join-token list | sed '/, used /d; /, revoked /d'`)
+	for _, h := range p.members {
+		state += h.Run("sha256sum " + secretFile + " " + settingsFile + "; " + showProcess)
+	}
+	return state
 }
 
 // createBucket starts SeaweedFS, and returns the URL of its bucket.
@@ -136,25 +184,6 @@ func (p production) createBucket() string {
 	endpoint := "http://" + h.Addr + ":8333"
 	h.Until(timeout, "curl --fail -X PUT --aws-sigv4 aws:amz:us-east-1:s3 --user YOUR_ID:YOUR_SECRET "+endpoint+"/backups")
 	return guideBucket + "?endpoint=" + endpoint
-}
-
-func (p production) backUp(bucket string) {
-	publicKey := regexp.MustCompile(`age1\w+`).FindString(p.workstation.Run(p.block("snapshot keygen")))
-	p.addSettings(p.block("backup-to:", "age1...", publicKey, guideBucket, bucket))
-	p.workstation.WriteFile("s3.ini", p.block("aws_access_key_id"))
-	p.workstation.Run("chmod 600 s3.ini")
-
-	for _, h := range p.members {
-		sendFile(p.workstation, "s3.ini", h, ".")
-		h.Run(p.block("install -o"))
-		h.Run(findMatches(p.t, productionGuide, "`(systemctl restart .*?)`")[0])
-	}
-
-	p.workstation.Until(timeout, "conclave status | grep 'restorable to'")
-	sendFile(p.members[0], secretFile, p.workstation, ".")
-	if report := p.workstation.Run(p.block("--dry-run", guideBucket, bucket)); !strings.Contains(report, "The CAs are kept") {
-		p.t.Errorf("a restore would not keep the certificates valid:\n%s", report)
-	}
 }
 
 // renewFromTimer follows the certificate guide, with the workstation as the application's server.
@@ -187,7 +216,7 @@ func (p production) renewFromTimer() {
 
 // upgradePackage installs a package with another conclave.yaml. That must change neither the settings nor the process.
 func (p production) upgradePackage(h *hosts.Host) {
-	const state = "cat " + settingsFile + "; systemctl show --property MainPID conclave"
+	const state = "cat " + settingsFile + "; " + showProcess
 	before := strings.TrimSpace(h.Run(state))
 	h.Run(`package=$(echo /dist/conclave_*_"$(dpkg --print-architecture)".deb)
 		dpkg-deb --raw-extract "$package" next

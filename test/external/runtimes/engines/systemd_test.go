@@ -9,11 +9,18 @@ import (
 
 const bootCheck = "systemctl is-active multi-user.target"
 
-// installPackage returns a host that runs systemd, and has the package conclave.
-func installPackage(t *testing.T, name string) *hosts.Host {
+// startSystemd returns a host that has booted with systemd.
+func startSystemd(t *testing.T, name string) *hosts.Host {
 	t.Helper()
 	h := hosts.Start(t, hosts.Options{Name: name, Systemd: true})
 	h.Until(timeout, bootCheck)
+	return h
+}
+
+// installPackage returns a host that runs systemd, and has the package conclave.
+func installPackage(t *testing.T, name string) *hosts.Host {
+	t.Helper()
+	h := startSystemd(t, name)
 	h.Run("cd /dist\n" + docBlock(t, "docs/install.md", "dpkg -i"))
 	return h
 }
@@ -29,8 +36,8 @@ func awaitBootWithoutQuorum(t *testing.T, h *hosts.Host, unit string) {
 func TestSystemd_bootWithoutQuorum(t *testing.T) {
 	first := installPackage(t, "m1")
 	second := installPackage(t, "m2")
-	first.Run(docBlock(t, "docs/production.md", "cluster-secret new") + "cp -p /etc/conclave/cluster.secret /share")
-	second.Run("mv /share/cluster.secret /etc/conclave")
+	first.Run("conclave cluster-secret new --out " + secretFile)
+	sendFile(first, secretFile, second, "/etc/conclave")
 	for _, h := range []*hosts.Host{first, second} {
 		h.Run(fmt.Sprintf(`cat >>/etc/conclave/conclave.yaml <<-END
 			name: %s
@@ -40,7 +47,7 @@ func TestSystemd_bootWithoutQuorum(t *testing.T) {
 			listen-client-urls: https://%[2]s:2379,https://127.0.0.1:2379
 			initial-cluster: m1=https://%[3]s:2380,m2=https://%[4]s:2380
 			END`, h.Name, h.Addr, first.Addr, second.Addr))
-		h.Run(docBlock(t, "docs/production.md", "systemctl enable"))
+		h.Run("systemctl enable --now --no-block conclave")
 	}
 	first.Until(timeout, "systemctl is-active conclave; conclave status")
 	first.Run("systemctl enable --now conclave-backup.timer; systemctl start conclave-backup; ls /var/lib/conclave-backup/*.db")
