@@ -30,6 +30,7 @@ type Plan struct {
 	ClientURLs []string // of this member; empty if neither configured nor found
 	Domain     string   // domain whose SRV records name the members; empty for other sources
 	Secure     bool     // this member's peer URLs are all https (or unixs)
+	JoinOnly   string   // see Answer.JoinOnly
 	Recovered           // of the cluster that this member joins
 }
 
@@ -65,7 +66,7 @@ func newPlan(a Answer, token string, running bool) (Plan, error) {
 		return Plan{}, err
 	}
 
-	p := Plan{Token: token, ClientURLs: slices.Clone(a.ClientURLs)}
+	p := Plan{Token: token, ClientURLs: slices.Clone(a.ClientURLs), JoinOnly: a.JoinOnly}
 	ids := make([]uint64, 0, len(a.Peers))
 	for i, peer := range a.Peers {
 		urls := slices.Sorted(slices.Values(peer.PeerURLs))

@@ -91,12 +91,13 @@ func Resolve(ctx context.Context, src Source, self Self, opts Options) (Plan, er
 }
 
 func finish(answer Answer, opts Options) (Plan, error) {
-	plan, err := newPlan(answer, opts.Token, opts.Joining)
+	joining := opts.Joining || answer.JoinOnly != ""
+	plan, err := newPlan(answer, opts.Token, joining)
 	if err != nil {
 		return Plan{}, err
 	}
 
-	if opts.Joining {
+	if joining {
 		opts.Log.Info().Str("name", plan.Name).Str("initial-cluster", plan.String()).Msg("found the peers of the cluster to join")
 		return plan, nil
 	}

@@ -86,6 +86,9 @@ type Answer struct {
 	// Missing lists what is not known yet, each as a clause for the operator. An answer is
 	// complete if nothing is missing and Self is known.
 	Missing []string
+	// JoinOnly, if not empty, says why this member must not form a cluster. Peers are then only the hosts to ask
+	// for the running one, and need no names.
+	JoinOnly string
 }
 
 // complete reports whether a plan can be made from the answer.

@@ -106,5 +106,9 @@ func (rep *reporter) admit(m *member.Member, r *http.Request, j host.Join) (wait
 	}
 	h.Valid = func() bool { return rep.security.checkCandidate(state, j.HostKey) == nil }
 	m.RequestJoin(h)
+
+	if refusal := m.JoinRefusal(h); refusal != "" && m.Leader() == rep.host.ID.MemberID {
+		return "autopilot does not add this host: " + refusal, false
+	}
 	return rep.standbyReason(m, h.Name), rep.isSurplus(h.PeerURLs)
 }

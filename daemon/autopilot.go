@@ -35,7 +35,13 @@ func (a *attempt) autopilotOptions() *autopilot.Options {
 	if !a.host.Config.Autopilot {
 		return nil
 	}
-	return &autopilot.Options{Seed: int(a.host.Config.ClusterSize), Discover: a.discovered.URLs}
+
+	// Without --cluster-size, the target size starts as the number of voters, which is the size of a token.
+	o := &autopilot.Options{Seed: int(a.host.Config.ClusterSize), OwnMembers: config.ListsOwnMembers(a.host.Config)}
+	if !o.OwnMembers {
+		o.Discover = a.discovered.URLs
+	}
+	return o
 }
 
 // recordActions returns the function that counts and audits automatic changes.

@@ -108,9 +108,9 @@ func (a *attempt) decide(ctx context.Context) error {
 	if evidence.Settings.Existing || evidence.UsesToken() {
 		a.status.setWaiting("a member of the running cluster")
 	}
-	a.status.openEnded.Store(evidence.Settings.NeedsConsent)
+	a.status.openEnded.Store(evidence.Settings.AwaitsAddition())
 	defer a.status.openEnded.Store(false)
-	if evidence.Dir.Content == start.Removed && evidence.Settings.NeedsConsent {
+	if evidence.Dir.Content == start.Removed && evidence.Settings.AwaitsAddition() {
 		defer a.serveStandbyProbes(ctx)()
 	}
 

@@ -124,7 +124,7 @@ func (a *attempt) reportRecord(path string, err error) {
 	}
 
 	c := a.host.Config
-	mayFormAgain := c.InitialClusterState == ClusterStateNew && !config.UsesConsent(c)
+	mayFormAgain := c.InitialClusterState == ClusterStateNew && !config.UsesConsent(c) && !c.Autopilot
 	n := notice.NoRecord(path, err, mayFormAgain)
 	if !mayFormAgain {
 		a.addNotice(n)

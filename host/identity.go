@@ -202,7 +202,8 @@ func inheritedSuccession(r bootstrap.Recovered) *datadir.Succession {
 // Locate finds this host in the member list of a running cluster. The configured list of members must match
 // only with --initial-cluster-state existing. Otherwise it may be that of the first start, and out of date.
 func (h *Host) Locate(ctx context.Context, plan bootstrap.Plan, running bootstrap.Running) (bootstrap.Plan, error) {
-	if h.Config.InitialClusterState == config.ClusterStateExisting && !config.UsesConsent(h.Config) {
+	fixedList := !config.UsesConsent(h.Config) && !h.Config.Autopilot
+	if h.Config.InitialClusterState == config.ClusterStateExisting && fixedList {
 		return plan.Join(ctx, h.Resolver.LookupHost, running)
 	}
 	return plan.Adopt(ctx, h.Resolver.LookupHost, running)

@@ -43,6 +43,13 @@ func (m *Member) proposeSize(ctx context.Context, size *conclavepb.ClusterSize) 
 	return m.proposeInternal(ctx, fsm.KindClusterSize, size)
 }
 
+func (m *Member) proposeRejoin(ctx context.Context, r *conclavepb.Rejoin) error {
+	return m.proposeInternal(ctx, fsm.KindRejoin, r)
+}
+
+// JoinRefusal returns why autopilot will not add a host unless an operator acts, or "" if it may.
+func (m *Member) JoinRefusal(h autopilot.Host) string { return m.members.Refusal(h) }
+
 // RequestJoin tells autopilot that a host asks to join. The caller has verified its identity.
 func (m *Member) RequestJoin(h autopilot.Host) { m.members.Request(h) }
 

@@ -65,7 +65,8 @@ func newMembershipManager(m *Member) *membership.Manager {
 		StrictReconfig: m.cfg.StrictReconfig, MaxLearners: m.cfg.MaxLearners, ReplaceDeadAfter: m.cfg.ReplaceDeadAfter,
 		HealthInterval: m.cfg.HealthInterval, MemberID: m.cfg.MemberID, SameURL: m.cfg.SameURL, Log: m.cfg.Log,
 		ElectionTimeout: m.cfg.ElectionTimeout, Autopilot: m.cfg.Autopilot, Acted: m.cfg.Acted, ProposeSize: m.proposeSize,
-		BeginChange: m.cfg.BeginChange,
+		ProposeRejoin: m.proposeRejoin,
+		BeginChange:   m.cfg.BeginChange,
 	}, membershipHost{m}, m.node)
 }
 

@@ -47,6 +47,8 @@ type Change struct {
 	PeerURLs []string // of OpAdd, OpAddLearner and OpUpdate
 	// Absent: OpRemove is meant for a member that does not run. The leader checks that.
 	Absent bool
+	// Automatic: autopilot makes the change. It runs on the leader, so this is never sent to another member.
+	Automatic bool
 }
 
 // membership holds the newest applied membership, and whether this member was removed from it.

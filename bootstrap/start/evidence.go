@@ -72,6 +72,13 @@ type Settings struct {
 	MemberFlags problem.MemberFlags
 }
 
+// AwaitsAddition reports whether a host that finds a cluster waits until it is added, and does not exit.
+func (s Settings) AwaitsAddition() bool { return s.NeedsConsent || s.Autopilot }
+
+// listsOwnMembers reports whether autopilot runs with a discovery URL or token. It then adds only the hosts of
+// members again, and no new ones.
+func (s Settings) listsOwnMembers() bool { return s.Autopilot && !s.NeedsConsent }
+
 // Content says what a data directory contains.
 type Content int
 

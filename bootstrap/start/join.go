@@ -1,6 +1,7 @@
 package start
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -54,7 +55,8 @@ func (e Evidence) awaitedBy(p Peer) bool {
 
 // joinOnly reports whether the host must neither found nor restore a cluster.
 func (e Evidence) joinOnly() bool {
-	return e.Settings.Existing || e.Ticket.Phase == formation.Joining || e.HadMemberID()
+	byDiscovery := e.Ticket.Phase == formation.Joining || e.Discovery.Plan.JoinOnly != ""
+	return e.Settings.Existing || byDiscovery || e.HadMemberID()
 }
 
 // HadMemberID reports whether a cluster has assigned this host a member ID that is now refused, removed or unused.
@@ -157,7 +159,7 @@ func awaitAddition(e Evidence) Step {
 	switch {
 	case len(own)+len(listed) == 0:
 		return Step{}
-	case !e.Settings.NeedsConsent:
+	case !e.Settings.AwaitsAddition():
 		return e.notAdded(append(listed, own...))
 	case len(own) == 0:
 		return e.otherClusterProblem(listed).wait(0)
@@ -297,10 +299,10 @@ func awaitMembers(e Evidence) Step {
 	}
 
 	others := filter(e.Peers, func(p Peer) bool { return e.inDiscovery(p) || !p.unreachable() })
-	if len(others) == 0 && !s.NeedsConsent && s.withdrawn() {
+	if len(others) == 0 && !s.AwaitsAddition() && s.withdrawn() {
 		return e.orStopJoining(newProblem(WrongData, "--data-dir %q has no member, and its restore was canceled", e.Dir.Path)).refuse()
 	}
-	if len(others) == 0 && !s.NeedsConsent {
+	if len(others) == 0 && !s.AwaitsAddition() {
 		return newProblem(WrongData, "--initial-cluster-state \"existing\": the peer list contains only this member (%s)", e.Discovery.Plan).
 			or(FixSettings, "add the other members of the cluster").refuse()
 	}
@@ -308,9 +310,9 @@ func awaitMembers(e Evidence) Step {
 		return unknownState(NoMember, unknown).wait(e.waitLimit())
 	}
 
-	p := newProblem(NoMember, "no member of the existing cluster responds%s", suffix(e.Discovery.Failure)).withPeers(filter(others, Peer.unreachable)...)
+	p := newProblem(NoMember, "no member of the existing cluster responds%s", suffix(cmp.Or(e.Discovery.Failure, e.Discovery.Plan.JoinOnly))).withPeers(filter(others, Peer.unreachable)...)
 	limit := e.waitLimit()
-	if !s.NeedsConsent {
+	if !s.AwaitsAddition() {
 		p.Reason = "cannot fetch cluster info from peer urls: no member is running at any peer address: " + describe(others)
 		if s.Existing && !slices.ContainsFunc(others, func(p Peer) bool { return p.Reach != ConnRefused }) {
 			p.Cause = NoPeer
@@ -326,7 +328,12 @@ func (e Evidence) orStopJoining(p Problem) Problem {
 		return p.or(SetAside, "if all of them have lost their data, stop this host and reset it").runOnHost("reset").then("see docs/recovery.md")
 	}
 
+	const neverFormed = "only if there never was a cluster, or you have deleted it on purpose"
+	const newToken = "start all hosts with a new discovery URL or token, and without --initial-cluster-state existing"
 	switch s := e.Settings; {
+	case s.listsOwnMembers() && !s.withdrawn():
+		return p.orRestore("if all disks are lost").then(newToken).
+			or(ForgetCluster, neverFormed+", stop each host and reset it").runOnHost("reset", "--forget-cluster").then(newToken)
 	case s.withdrawn():
 		return p.or(FixSettings, "to return to the data from before the restore, stop this host, and follow the output of").runOnHost("restore", "--cancel").
 			orRestore("to restore after all").
@@ -337,7 +344,6 @@ func (e Evidence) orStopJoining(p Problem) Problem {
 		return p.orRestore("--restore-from has no effect on a host that only joins, as with --initial-cluster-state existing: if all disks are lost")
 	}
 
-	const neverFormed = "only if there never was a cluster, or you have deleted it on purpose"
 	const formNew = "start all hosts with --initial-cluster-state new"
 	p = p.orRestore("if all disks are lost")
 	if e.Settings.NeedsConsent {

@@ -100,13 +100,14 @@ func readmitCommand(name string) []string {
 // begins with condition. command adds the host if autopilot does not.
 func (p Problem) orJoinAgain(e Evidence, condition string, command []string) Problem {
 	const start = "start it with --initial-cluster-state existing"
-	if e.Settings.CanRejoin {
+	needsOperator := e.Settings.listsOwnMembers() && slices.Equal(command, e.addCommand())
+	if e.Settings.CanRejoin && !needsOperator {
 		return p.or(SetAside, "%s, reset this host", condition).runOnHost("reset").then(start)
 	}
 
 	p = p.or(SetAside, "%s, on the cluster", condition).run(command...).
 		then("on this host").runOnHost("reset")
-	if e.Settings.NeedsConsent {
+	if e.Settings.AwaitsAddition() {
 		return p.then(start)
 	}
 	return p.then(start + ", and the flags that the first command prints")

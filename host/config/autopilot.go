@@ -17,17 +17,25 @@ import (
 )
 
 // UsesConsent reports whether a host without data runs as a candidate: it asks the discovered hosts
-// whether a cluster exists, and forms one only with the consent of all founding members.
+// whether a cluster exists, and forms one only with the consent of all founding members. A registry
+// chooses the founders itself.
 func UsesConsent(c Config) bool {
-	return c.ClusterSize > 0 || c.Autopilot || PeerSourceOf(c).ListsAddresses
+	source := PeerSourceOf(c)
+	sized := c.ClusterSize > 0 || c.Autopilot
+	return source.ListsAddresses || (sized && !source.registry)
 }
+
+// ListsOwnMembers reports whether autopilot's list of hosts is the cluster's own members, because the source knows
+// only the founders.
+func ListsOwnMembers(c Config) bool { return c.Autopilot && PeerSourceOf(c).registry }
 
 // ValidZone matches the values of --zone.
 var ValidZone = lazy.Regexp(`^[A-Za-z0-9._/-]{0,63}$`)
 
 func (c Config) validateAutopilot() error {
-	const sources = "--discovery-dns, --discovery-exec, --discovery-srv or --initial-cluster"
+	const sources = "--discovery, --discovery-dns, --discovery-exec, --discovery-srv, --discovery-token or --initial-cluster"
 	source := PeerSourceOf(c)
+	findsHosts := source.ListsMembers || source.registry
 	listMayBePartial := source.ListsAddresses || (c.Autopilot && c.DiscoverySRV != "")
 	mayFormCluster := c.InitialClusterState != ClusterStateExisting && c.JoinTokenFile == ""
 
@@ -36,14 +44,14 @@ func (c Config) validateAutopilot() error {
 		return fmt.Errorf("--zone %.80q: use up to 63 letters, digits, dots, slashes, hyphens and underscores, such as eu-west-1a", c.Zone)
 	case c.ClusterSize > autopilot.MaxSize:
 		return fmt.Errorf("--cluster-size %d is above the maximum of %d; most clusters need 3 or 5 voters", c.ClusterSize, autopilot.MaxSize)
-	case c.ClusterSize > 0 && !source.ListsMembers:
+	case c.ClusterSize > 0 && !findsHosts:
 		return errors.New("--cluster-size requires " + sources)
 	case listMayBePartial && mayFormCluster && c.ClusterSize == 0:
 		return fmt.Errorf("--%s requires --cluster-size here, such as 3, so that a host that discovers only itself does not form a cluster alone; to only join a cluster, set --initial-cluster-state existing", source.Flag)
 	case !c.Autopilot: // the remaining checks apply only with --autopilot
 	case c.ServeAsLearner:
 		return errors.New("--serve-as-learner cannot be combined with --autopilot, whose learners are standbys: they serve all requests, and are promoted or removed automatically; unset one of the two flags")
-	case !source.ListsMembers:
+	case !findsHosts:
 		return errors.New("--autopilot requires " + sources)
 	case !c.BuiltInCA() && c.PeerTLS.effectiveForPeers().TrustedCAFile == "":
 		return c.ExplainMissingSecret(errors.New("--autopilot requires mutual TLS between members, so that new hosts can prove their identity: set --cluster-secret-file, or --peer-cert-file, --peer-key-file and --peer-trusted-ca-file"))

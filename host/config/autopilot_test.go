@@ -22,11 +22,19 @@ func TestConfig_autopilot(t *testing.T) {
 		{func(c *Config) { c.ClusterSize, c.InitialClusterState = 0, ClusterStateExisting }, ""},
 		{func(c *Config) { c.ClusterSize, c.ClusterSecretFile, c.JoinTokenFile = 0, "", "/token" }, ""},
 		{func(c *Config) { c.Autopilot, c.ClusterSecretFile = false, "" }, ""},
+		{func(c *Config) { c.DiscoveryDNS, c.Discovery = "", "http://"+name+"/token" }, ""},
+		{func(c *Config) { c.ClusterSize, c.DiscoveryDNS, c.Discovery = 0, "", "http://"+name+"/token" }, ""},
+		{func(c *Config) {
+			c.DiscoveryDNS = ""
+			c.DiscoveryCluster.Token = "token"
+			c.DiscoveryCluster.Endpoints = []string{"http://" + name + ":2379"}
+			c.InitialClusterState = ClusterStateExisting
+		}, ""},
 		{func(c *Config) { c.ClusterSize = 0 }, "--discovery-dns requires --cluster-size"},
 		{func(c *Config) { c.ClusterSize, c.DiscoveryDNS, c.DiscoverySRV = 0, "", name }, "--discovery-srv requires --cluster-size"},
 		{func(c *Config) { c.ClusterSize = 10 }, "maximum of 9"},
 		{func(c *Config) { c.DiscoveryDNS = "" }, "--cluster-size requires"},
-		{func(c *Config) { c.ClusterSize, c.DiscoveryDNS = 0, "" }, "--autopilot requires --discovery-dns"},
+		{func(c *Config) { c.ClusterSize, c.DiscoveryDNS = 0, "" }, "--autopilot requires --discovery, --discovery-dns"},
 		{func(c *Config) { c.ClusterSecretFile = "" }, "requires mutual TLS"},
 		{func(c *Config) { c.MaxLearners = 0 }, "--max-learners"},
 		{func(c *Config) { c.ServeAsLearner = true }, "--serve-as-learner cannot be combined with --autopilot"},

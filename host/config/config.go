@@ -271,7 +271,7 @@ type Config struct {
 	// EnablePprof serves /debug/pprof/ on the client URLs.
 	EnablePprof bool
 
-	// Dial connects to peers. nil resolves names as DiscoverySRVServer says. Tests inject
+	// Dial connects to peers, and to a discovery URL. nil resolves names as DiscoverySRVServer says. Tests inject
 	// faults here.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Listen opens the ports of the listen URLs, unless a URL has port 0. nil opens sockets. Tests

@@ -157,7 +157,11 @@ var urlPeers = PeerSource{
 		if err := c.requireNewCluster("discovery"); err != nil {
 			return nil, err
 		}
-		return discovery.NewURL(discovery.URLOptions{Address: c.Discovery, Proxy: c.DiscoveryProxy, Dial: r.DialContext})
+		dial := c.Dial
+		if dial == nil {
+			dial = r.DialContext
+		}
+		return discovery.NewURL(discovery.URLOptions{Address: c.Discovery, Proxy: c.DiscoveryProxy, Dial: dial})
 	},
 }
 
@@ -190,9 +194,9 @@ func (c Config) checkDiscoveryToken() error {
 }
 
 // requireNewCluster refuses a registry for a host that joins a running cluster: it has the initial members,
-// not the present ones.
+// not the present ones. Autopilot needs only one of them to find the cluster.
 func (c Config) requireNewCluster(flag string) error {
-	if c.InitialClusterState == ClusterStateExisting {
+	if c.InitialClusterState == ClusterStateExisting && !c.Autopilot {
 		return fmt.Errorf("--%s forms a new cluster, but --initial-cluster-state is existing: use the --initial-cluster that \"conclave member add\" prints", flag)
 	}
 	return nil

@@ -73,7 +73,7 @@ func (c *Candidate) fixedPlan(ctx context.Context) (bootstrap.Plan, error) {
 		defer closer.Close() //nolint:errcheck // the plan has everything it knew
 	}
 
-	plan, err := c.h.Resolve(ctx, source, c.h.Registering(&c.self), joining, c.o.OnWaiting)
+	plan, err := c.h.Resolve(ctx, c.h.Guard(source, c.h.SaveTicket), c.h.Registering(&c.self), joining, c.o.OnWaiting)
 	if err != nil {
 		return bootstrap.Plan{}, err
 	}

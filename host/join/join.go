@@ -318,7 +318,7 @@ func (c *Candidate) request(peerURL string) (r host.Request) {
 func (c *Candidate) sufficesToJoin(p start.Peer) bool {
 	e := c.evidence
 	e.Peers = []start.Peer{p}
-	chosen := !c.needsConsent() || (len(c.last.Cluster) > 0 && p.Is(c.last.Cluster[0].Cluster))
+	chosen := !e.Settings.AwaitsAddition() || (len(c.last.Cluster) > 0 && p.Is(c.last.Cluster[0].Cluster))
 	return chosen && start.Decide(e).Action == start.Join
 }
 

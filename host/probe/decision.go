@@ -9,6 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/start"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/config"
 )
 
 // evidence gathers what a start would know.
@@ -93,13 +94,15 @@ func (p *Prober) Membership(ctx context.Context) (string, error) {
 	case start.Local(ev).Action == start.Refuse: // Directory reports it
 	case step.Action == start.Heal:
 		return fmt.Sprintf("rolled back; it sets its data aside, and asks autopilot to add it to cluster %x again", known.ClusterID), nil
-	case step.Action == start.Leave && ev.Settings.CanRejoin:
+	case step.Action == start.Leave && ev.Settings.CanRejoin && !config.ListsOwnMembers(d.host.Config):
 		return fmt.Sprintf("removed; it asks autopilot to add it to cluster %x again", known.ClusterID), nil
 	case step.Action == start.Join && len(step.Cluster) > 0:
 		return fmt.Sprintf("to join cluster %x as member %x", step.Cluster[0].ClusterID, step.Cluster[0].ListedAs.ID), nil
 	case step.Problem.Cause == start.NoMember, step.Problem.Cause == start.NoPeer: // the check service reports it
 	case step.Action == start.Refuse, len(step.Problem.Remedies) > 0:
 		return "", step.Problem
+	case len(step.Cluster) > 0 && step.Cluster[0].ListedAs.ID == 0 && config.ListsOwnMembers(d.host.Config):
+		return fmt.Sprintf(`not a member of cluster %x; it waits for "conclave member add", unless autopilot has removed it`, step.Cluster[0].ClusterID), nil
 	case len(step.Cluster) > 0:
 		return fmt.Sprintf("not a member; it asks autopilot to add it to cluster %x", step.Cluster[0].ClusterID), nil
 	case len(step.Conflicts) > 0:

@@ -85,17 +85,20 @@ func (d *dryRun) discoverPeers(ctx context.Context) (doctor.Peers, error) {
 			cancel()
 		},
 	}
-	recorder := &recordingSource{Source: source}
+	recorder := &recordingSource{Source: h.Guard(source, func(bootstrap.Self) error { return nil })}
 	self := h.Self()
 
 	plan, err := bootstrap.Resolve(ctx, recorder, h.Registering(&self), options)
+	if plan.JoinOnly != "" { // the host record may have described this host
+		self = bootstrap.Self{Name: plan.Name, PeerURLs: plan.PeerURLs, ClientURLs: plan.ClientURLs}
+	}
 	if err := h.ListenAsRegistered(self); err != nil {
 		return doctor.Peers{}, err
 	}
 
 	switch {
 	case err == nil:
-		return doctor.Peers{Plan: plan}, h.Identify(ctx, plan, joining, "", nil)
+		return doctor.Peers{Plan: plan}, h.Identify(ctx, plan, joining || plan.JoinOnly != "", "", nil)
 	case isRegistry && recorder.err == nil: // this member registers when it starts
 		return partialPeers(recorder.answer, self, missing), nil
 	case errors.Is(err, bootstrap.ErrRefused):

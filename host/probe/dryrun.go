@@ -104,7 +104,7 @@ func (d *dryRun) startEmpty(ctx context.Context) (doctor.Peers, error) {
 		return known, err
 	}
 
-	known.Joins = d.host.Config.InitialClusterState == config.ClusterStateExisting
+	known.Joins = d.host.Config.InitialClusterState == config.ClusterStateExisting || known.JoinOnly != ""
 	hostRecord, err := d.host.Membership(known.Name)
 	if err != nil {
 		return known, err

@@ -46,7 +46,11 @@ func (p *RestorePlan) checkStart(ctx context.Context, h *host.Host, user access.
 		}
 	}
 
-	if peers, _ := prober.Peers(ctx); peers.Missing != "" { // CheckFounder has returned its error
+	peers, _ := prober.Peers(ctx) // CheckFounder has returned its error
+	if peers.JoinOnly != "" {
+		return start.Evidence{}, fmt.Errorf("this host cannot restore, because %s: give all hosts a new discovery URL or token", peers.JoinOnly)
+	}
+	if peers.Missing != "" {
 		p.warn("the restore will wait for discovery: %s", peers.Missing)
 	}
 	return probe.Evidence(prober), nil

@@ -123,7 +123,7 @@ var (
 		Reason:   "below-target-size",
 		Message:  "the cluster has {voters}, but its target size is {size}",
 		Remedies: remedies{
-			do("start more hosts (docs/autopilot.md)"),
+			do("start more hosts; with a discovery URL or token, add new ones first (docs/autopilot.md)"),
 			do("or check what autopilot is waiting for").Run("status"),
 		},
 	})

@@ -88,8 +88,9 @@ type Host struct {
 	Replaces uint64
 	// Removed: a member with one of its peer URLs was removed.
 	Removed bool
-	// Listed: the answer of discovery contains it.
-	Listed bool
+	// Listed: the answer of discovery contains it. If not, Refusal may say more.
+	Listed  bool
+	Refusal string
 	// Additions is how often this leader has added it within AdditionWindow. History sets it.
 	Additions int
 }

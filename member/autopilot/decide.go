@@ -201,7 +201,8 @@ func (p Policy) admit(c Cluster) Action {
 	hosts := filter(c.Hosts, func(h Host) bool { return h.Listed && h.Replaces == 0 && p.mayJoinNow(c, h) })
 	if len(hosts) == 0 {
 		if i := slices.IndexFunc(c.Hosts, func(h Host) bool { return !h.Listed }); i >= 0 {
-			return wait("%s asks to join, but %s", c.Hosts[i].Name, cmp.Or(c.DiscoveryError, "the leader's discovery does not list "+c.Hosts[i].Key()))
+			h := c.Hosts[i]
+			return wait("%s asks to join, but %s", h.Name, cmp.Or(h.Refusal, c.DiscoveryError, "the leader's discovery does not list "+h.Key()))
 		}
 		return Action{}
 	}

@@ -53,6 +53,9 @@ func setTrait(t *testing.T, m *Member, h *Host, trait string) {
 	case "unlisted":
 		m.Listed = false
 		m.Unlisted = d
+	case "refused":
+		m.Listed = false
+		h.Refusal = "it is new"
 	case "witness":
 		m.Witness = "v2 is still connected to it"
 	case "unstarted":
@@ -121,6 +124,18 @@ func TestDecide_grows(t *testing.T) {
 		{3, "v1 v2 v3 l1:behind=1h h1", "remove l1"},
 		{3, "v1 v2 v3 l1:full=1m h1", "remove l1"},
 		{3, "v1 v2 v3 l1:full=1h", ""},
+	})
+}
+
+// With Options.OwnMembers, every member is listed, and the leader says why a host is not.
+func TestDecide_ownMembers(t *testing.T) {
+	checkDecisions(t, autopilotPolicy(), unchanged, []decision{
+		{3, "v1 v2 v3:down=24h", "no standby to replace it"},
+		{3, "v1 v2 v3:down=24h h1:refused", "no standby to replace it"},
+		{3, "v1 v2 v3:down=1s h3:wiped:refused", "no standby to replace it"},
+		{3, "v1 v2 v3:down=1s h3:wiped", "remove v3"},
+		{3, "v1 v2 h3:refused", "h3 asks to join, but it is new"},
+		{3, "v1 v2 h1:refused h3", "add h3"},
 	})
 }
 

@@ -28,6 +28,9 @@ type Options struct {
 	// Discover returns the peer URLs in the latest answer of discovery, or why there is none. It
 	// must not block.
 	Discover func() ([]string, error)
+	// OwnMembers takes the place of Discover if discovery knows only the founders. The list of hosts is then the
+	// cluster's members, and those that autopilot has removed.
+	OwnMembers bool
 }
 
 // Policy says what a leader may do, and how long it waits first.

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -82,8 +84,12 @@ func (h *fakeHost) configure(spec string) {
 }
 
 func (h *fakeHost) publish(id uint64, name string) {
+	h.apply(fsm.KindAttributes, &conclavepb.Attributes{Member: id, Name: name, Level: fsm.NewestLevel})
+}
+
+func (h *fakeHost) apply(kind fsm.Kind, request proto.Message) {
 	h.index++
-	entry, err := fsm.AppendRequest(fsm.AppendHeader(nil, 1, h.index), fsm.KindAttributes, fsm.ByMember, &conclavepb.Attributes{Member: id, Name: name})
+	entry, err := fsm.AppendRequest(fsm.AppendHeader(nil, 1, h.index), kind, fsm.ByMember, request)
 	if err != nil {
 		h.t.Fatal(err)
 	}

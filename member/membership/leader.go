@@ -141,6 +141,14 @@ func (m *Manager) makeChange(ctx context.Context, prev uint64, c raftstore.Chang
 		return 0, raftstore.ErrNotLeader // the next leader removes this one
 	}
 
+	if c.Op == raftstore.OpRemove {
+		m.removing.Lock()
+		defer m.removing.Unlock()
+		if err := m.markRemoval(ctx, c); err != nil {
+			return 0, fmt.Errorf("%w: %w", raftstore.ErrNotLeader, err) // the member stays, so the caller may retry
+		}
+	}
+
 	index, err := m.node.Change(ctx, prev, c)
 	if err == nil {
 		if c.Op == raftstore.OpPromote {

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -32,6 +33,8 @@ type Config struct {
 	BeginChange      func(adds bool) (end func(), ok bool)
 	// ProposeSize replicates the target size, and returns when this member has applied it.
 	ProposeSize func(context.Context, *conclavepb.ClusterSize) error
+	// ProposeRejoin does the same for the mark that precedes a removal.
+	ProposeRejoin func(context.Context, *conclavepb.Rejoin) error
 }
 
 // A Host is the member that a Manager works for. Several goroutines call it at once.
@@ -66,6 +69,8 @@ type Manager struct {
 	host Host
 	node *raftstore.Node
 
+	// removing is held from the mark of a member until its removal, so that no other removal can use that mark.
+	removing sync.Mutex
 	requests joinRequests
 	activity atomic.Pointer[activity]
 }

@@ -112,7 +112,7 @@ func (r *Reconciler) discover(c *autopilot.Cluster, members *fsm.Members) {
 		c.Members[i].Listed = !sameKind || m.overlap(e.PeerURLs, listed)
 	}
 	for i, h := range c.Hosts {
-		c.Hosts[i].Listed = !slices.ContainsFunc(h.PeerURLs, func(u string) bool { return !m.overlap([]string{u}, listed) })
+		c.Hosts[i].Listed = m.covers(listed, h.PeerURLs)
 	}
 }
 

@@ -75,7 +75,11 @@ func (r *Reconciler) Step(ctx context.Context, now time.Time) {
 		return
 	}
 	c.Provisional = view.Members.Size() == 0
-	r.discover(&c, view.Members)
+	if m.listsOwnMembers() {
+		m.listOwnMembers(&c)
+	} else {
+		r.discover(&c, view.Members)
+	}
 	r.history.Update(now, r.policy, index, &c)
 
 	a := autopilot.Decide(r.policy, c)
@@ -136,6 +140,7 @@ func (r *Reconciler) act(ctx context.Context, index uint64, a *autopilot.Action)
 	case autopilot.Remove:
 		c.Op = raftstore.OpRemove
 		c.Absent = !a.Member.Connected
+		c.Automatic = true
 	case autopilot.Transfer:
 		return m.MoveLeader(ctx, a.Member.ID)
 	default:
@@ -180,12 +185,14 @@ func (m *Manager) AutopilotReport() *conclavepb.AutopilotReport {
 		return nil
 	}
 	a := m.activity.Load()
-	r := &conclavepb.AutopilotReport{Size: uint32(m.host.View().Members.Size()), Waiting: a.waiting, LastAction: a.last}
+	r := &conclavepb.AutopilotReport{Size: uint32(m.host.View().Members.Size()), Waiting: a.waiting, LastAction: a.last, OwnMembers: m.listsOwnMembers()}
 	if a.last != "" {
 		r.LastActionSeconds = time.Since(a.lastAt).Seconds()
 	}
 	for _, h := range m.standbys(time.Now()) {
-		r.Standbys = append(r.Standbys, h.Name)
+		if m.Refusal(h) == "" {
+			r.Standbys = append(r.Standbys, h.Name)
+		}
 	}
 	return r
 }

@@ -92,3 +92,8 @@ func (m *Manager) overlap(a, b []string) bool {
 		return slices.ContainsFunc(b, func(v string) bool { return m.cfg.SameURL(u, v) })
 	})
 }
+
+// covers reports whether a list has all of the URLs, in any spelling.
+func (m *Manager) covers(list, urls []string) bool {
+	return !slices.ContainsFunc(urls, func(u string) bool { return !m.overlap([]string{u}, list) })
+}

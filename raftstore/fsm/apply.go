@@ -101,6 +101,8 @@ func (m *Machine) apply(index uint64, t *task, wantResults bool) Result {
 		m.changed.clusterVersion = v.Version
 	case KindClusterSize:
 		m.applySize(index, req.body)
+	case KindRejoin:
+		m.applyRejoin(index, req.body)
 	case KindCopy:
 		m.applyCopy(index, req.body)
 	case KindBranch:

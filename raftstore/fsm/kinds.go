@@ -52,6 +52,8 @@ const (
 	KindCopy Kind = 24
 	// KindBranch records the origin of the cluster's branch of backups.
 	KindBranch Kind = 25
+	// KindRejoin precedes the removal of a member, and says whether its host may join again.
+	KindRejoin Kind = 26
 	// KindReserved is above every level, and never in a log.
 	KindReserved Kind = 255
 
@@ -147,6 +149,7 @@ var kinds = [math.MaxUint8 + 1]kindRow{
 	KindAlarm:          {level: anyLevel, method: pb.Maintenance_Alarm_FullMethodName, etcdName: "Alarm"},
 	KindOwnAlarm:       {level: anyLevel},
 	KindClusterSize:    {level: served, quiet: true},
+	KindRejoin:         {level: feature.Rejoin, quiet: true},
 	KindCopy:           {level: served, quiet: true},
 	KindCompare:        {level: served, quiet: true},
 	KindLost:           {level: served},

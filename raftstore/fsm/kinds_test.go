@@ -121,7 +121,7 @@ func TestLevelOf_unknownKindsAreAboveEveryLevel(t *testing.T) {
 // membersOwnKinds need no method. Members propose them for themselves, or for a caller whom they have
 // authorized.
 var membersOwnKinds = []Kind{
-	KindTermOpen, KindAttributes, KindClusterVersion, KindFeatureLevel, KindOwnAlarm, KindClusterSize, KindCopy, KindCompare, KindLost,
+	KindTermOpen, KindAttributes, KindClusterVersion, KindFeatureLevel, KindOwnAlarm, KindClusterSize, KindRejoin, KindCopy, KindCompare, KindLost,
 	KindLeaseClock, KindLeaseExpire, KindTokenIssue, KindTokenRenew,
 	KindLedger, KindTrust, KindAuditAnchor, KindDiscovery, KindFollow, KindBranch,
 }

@@ -24,6 +24,7 @@ type Member struct {
 	Learner    bool
 	Pending    bool   // added as a voter, but has no vote yet
 	Level      uint32 // the highest feature level it understands; 0 until that is published
+	MayRejoin  bool   // autopilot is about to remove it; see Former.MayRejoin
 }
 
 // Started reports whether the member has ever run as a part of the cluster.
@@ -43,6 +44,8 @@ type Former struct {
 	PeerURLs []string `json:"peerURLs"`
 	Learner  bool     `json:"isLearner,omitempty"`
 	At       uint64   `json:"index"` // of the first membership without it
+	// MayRejoin: autopilot has removed it, and no member has had its address since.
+	MayRejoin bool `json:"mayRejoin,omitempty"`
 }
 
 // All returns the members sorted by id. The caller must not change them.
@@ -96,16 +99,17 @@ func (m *Members) configure(index uint64, conf *conclavepb.Configuration) *Membe
 		known, _ := m.Get(s.Id)
 		next.list = append(next.list, Member{
 			ID: s.Id, PeerURLs: s.PeerUrls, Learner: s.Learner, Pending: s.Pending,
-			Name: known.Name, ClientURLs: known.ClientURLs, Level: known.Level,
+			Name: known.Name, ClientURLs: known.ClientURLs, Level: known.Level, MayRejoin: known.MayRejoin,
 		})
 	}
 	slices.SortFunc(next.list, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 
 	for _, old := range m.list {
 		if _, stays := next.Get(old.ID); !stays {
-			next.removed[old.ID] = Former{Name: old.Name, PeerURLs: old.PeerURLs, Learner: old.Learner, At: index}
+			next.removed[old.ID] = Former{Name: old.Name, PeerURLs: old.PeerURLs, Learner: old.Learner, At: index, MayRejoin: old.MayRejoin}
 		}
 	}
+	next.endRejoins()
 	next.copies = slices.DeleteFunc(slices.Clone(m.copies), func(r copies.Rejection) bool { return next.Removed(r.Member) })
 	return next
 }
@@ -140,6 +144,7 @@ type memberRow struct {
 	Name       string   `json:"name,omitempty"`
 	ClientURLs []string `json:"clientURLs,omitempty"`
 	Level      uint32   `json:"conclaveLevel,omitempty"` // etcd ignores it
+	MayRejoin  bool     `json:"conclaveMayRejoin,omitempty"`
 }
 
 // write stores the table in etcd's buckets members and members_removed.
@@ -160,7 +165,7 @@ func (m *Members) write(tx *bbolt.Tx) error {
 
 	for _, e := range m.list {
 		value, err := json.Marshal(memberRow{
-			ID: e.ID, PeerURLs: e.PeerURLs, Learner: e.Learner, Name: e.Name, ClientURLs: e.ClientURLs, Level: e.Level,
+			ID: e.ID, PeerURLs: e.PeerURLs, Learner: e.Learner, Name: e.Name, ClientURLs: e.ClientURLs, Level: e.Level, MayRejoin: e.MayRejoin,
 		})
 		if err != nil {
 			return err
@@ -206,6 +211,7 @@ func loadMembers(tx *bbolt.Tx, conf *conclavepb.Configuration) (*Members, error)
 			return fmt.Errorf("member %s: %w", k, err)
 		}
 		m = m.publish(&conclavepb.Attributes{Member: row.ID, Name: row.Name, ClientUrls: row.ClientURLs, Level: row.Level})
+		m = m.withRejoin(row.ID, row.MayRejoin)
 		return nil
 	})
 	if err != nil {

@@ -18,4 +18,6 @@ const (
 	RootSetUp = 10
 	// RetiredQuotas: certificates of retired CAs count toward no quota.
 	RetiredQuotas = 10
+	// Rejoin: the member table tells the removals by autopilot from those by an operator.
+	Rejoin = 10
 )

@@ -760,7 +760,9 @@ type AutopilotReport struct {
 	// The names of the hosts that ask to join, and are not members.
 	Standbys []string `protobuf:"bytes,5,rep,name=standbys,proto3" json:"standbys,omitempty"`
 	// No cluster secret admits new hosts: an eviction has invalidated it, or it was forgotten.
-	NoSecret      bool `protobuf:"varint,6,opt,name=no_secret,json=noSecret,proto3" json:"no_secret,omitempty"`
+	NoSecret bool `protobuf:"varint,6,opt,name=no_secret,json=noSecret,proto3" json:"no_secret,omitempty"`
+	// Its list of hosts is the cluster's own members, as with a discovery URL or token, so it adds no new host.
+	OwnMembers    bool `protobuf:"varint,7,opt,name=own_members,json=ownMembers,proto3" json:"own_members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -833,6 +835,13 @@ func (x *AutopilotReport) GetStandbys() []string {
 func (x *AutopilotReport) GetNoSecret() bool {
 	if x != nil {
 		return x.NoSecret
+	}
+	return false
+}
+
+func (x *AutopilotReport) GetOwnMembers() bool {
+	if x != nil {
+		return x.OwnMembers
 	}
 	return false
 }
@@ -2460,7 +2469,7 @@ const file_debug_proto_rawDesc = "" +
 	"\bConflict\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12:\n" +
-	"\tcondition\x18\x03 \x01(\v2\x1c.conclave.debug.v1.ConditionR\tcondition\"\xc9\x01\n" +
+	"\tcondition\x18\x03 \x01(\v2\x1c.conclave.debug.v1.ConditionR\tcondition\"\xea\x01\n" +
 	"\x0fAutopilotReport\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\rR\x04size\x12\x18\n" +
 	"\awaiting\x18\x02 \x01(\tR\awaiting\x12\x1f\n" +
@@ -2468,7 +2477,9 @@ const file_debug_proto_rawDesc = "" +
 	"lastAction\x12.\n" +
 	"\x13last_action_seconds\x18\x04 \x01(\x01R\x11lastActionSeconds\x12\x1a\n" +
 	"\bstandbys\x18\x05 \x03(\tR\bstandbys\x12\x1b\n" +
-	"\tno_secret\x18\x06 \x01(\bR\bnoSecret\"\xca\x04\n" +
+	"\tno_secret\x18\x06 \x01(\bR\bnoSecret\x12\x1f\n" +
+	"\vown_members\x18\a \x01(\bR\n" +
+	"ownMembers\"\xca\x04\n" +
 	"\x0fIntegrityReport\x12\x1c\n" +
 	"\tchecksums\x18\x01 \x01(\bR\tchecksums\x124\n" +
 	"\x16scrub_interval_seconds\x18\x02 \x01(\x01R\x14scrubIntervalSeconds\x12.\n" +

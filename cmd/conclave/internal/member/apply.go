@@ -71,7 +71,7 @@ type memberChange struct {
 	client       *clientv3.Client
 	desired      []bootstrap.Peer
 	removeOnly   bool
-	hasAutopilot bool   // the cluster has autopilot
+	hasAutopilot bool   // the cluster has an autopilot that adds new hosts
 	lastReason   string // for waiting, as last printed
 }
 
@@ -160,7 +160,7 @@ func (m *memberChange) changeOne() (list *clientv3.MemberListResponse, changed b
 	return list, true, nil
 }
 
-// setTarget keeps autopilot from undoing the changes, and reports whether the cluster has autopilot.
+// setTarget keeps autopilot from undoing the changes, and reports whether autopilot adds new hosts.
 // The target size follows the removals, because autopilot would choose other voters to remove.
 func (m *memberChange) setTarget(ctx context.Context, voters, surplus int) (automatic bool, err error) {
 	report, err := conclavepb.NewDebugClient(m.client.ActiveConnection()).Raft(ctx, &conclavepb.RaftReportRequest{})
@@ -186,7 +186,7 @@ func (m *memberChange) setTarget(ctx context.Context, voters, surplus int) (auto
 	if size != current {
 		_, err = resize(ctx, m.client, size)
 	}
-	return true, err
+	return !report.GetAutopilot().GetOwnMembers(), err
 }
 
 // removeOne removes the first member whose removal the cluster allows. To keep the quorum, that may

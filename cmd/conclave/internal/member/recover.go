@@ -120,7 +120,12 @@ func rejoinAdvice(member *daemon.Config) string {
 	switch {
 	case member == nil:
 		return addByHand + fmt.Sprintf(replaceDiscovery, "discovery-srv or any other discovery flag") +
-			"With --autopilot, skip step 1 and --initial-cluster: the hosts are added automatically, up to --cluster-size.\n" + notNew
+			"With --autopilot, skip step 1 and --initial-cluster: the hosts are added automatically, up to --cluster-size.\n" +
+			"With --autopilot and a discovery URL or token, run conclave member resize SIZE first, keep step 1, and change no flag.\n" + notNew
+	case config.ListsOwnMembers(*member):
+		return "Keep the other hosts stopped. Set the number of voters with conclave member resize SIZE, and add the hosts one at a time:\n" +
+			"  1. conclave member add NAME --peer-urls=URL\n" +
+			"  2. Run conclave reset on that host, and start it with its usual settings.\n"
 	case member.Autopilot && member.InitialClusterState == daemon.ClusterStateExisting:
 		return resetOthers + "Then start it, and autopilot adds it. It must have initial-cluster-state existing, as this host has.\n"
 	case member.Autopilot:

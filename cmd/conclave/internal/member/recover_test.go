@@ -64,11 +64,12 @@ func TestRejoinAdvice_onlyWhatApplies(t *testing.T) {
 		member *daemon.Config
 		want   []string
 	}{
-		"unknown settings":    {nil, []string{add, replaces, autopilot, danger}},
-		"static list":         {&daemon.Config{InitialCluster: "m1=http://m1:2380"}, []string{add, danger}},
-		"discovery URL":       {&daemon.Config{Discovery: "https://example.com/token"}, []string{add, replaces, danger}},
-		"autopilot":           {&daemon.Config{Autopilot: true, DiscoverySRV: "example.com"}, []string{autopilot, danger}},
-		"autopilot, existing": {&daemon.Config{Autopilot: true, InitialClusterState: daemon.ClusterStateExisting}, []string{autopilot, "as this host"}},
+		"unknown settings":     {nil, []string{add, replaces, autopilot, danger}},
+		"static list":          {&daemon.Config{InitialCluster: "m1=http://m1:2380"}, []string{add, danger}},
+		"discovery URL":        {&daemon.Config{Discovery: "https://example.com/token"}, []string{add, replaces, danger}},
+		"autopilot":            {&daemon.Config{Autopilot: true, DiscoverySRV: "example.com"}, []string{autopilot, danger}},
+		"autopilot with a URL": {&daemon.Config{Autopilot: true, Discovery: "https://example.com/token"}, []string{add}},
+		"autopilot, existing":  {&daemon.Config{Autopilot: true, InitialClusterState: daemon.ClusterStateExisting}, []string{autopilot, "as this host"}},
 	} {
 		advice := rejoinAdvice(c.member)
 

@@ -126,5 +126,6 @@ func printAfterReset(w io.Writer, o reset.Options) {
 	}
 	fmt.Fprintln(w, "The reset is complete. To join a running cluster, start this host with --initial-cluster-state existing.\n"+
 		`Without autopilot, the cluster must first admit it, with "conclave member readmit" or "conclave member add".`+"\n"+
+		`Autopilot with a discovery URL or token needs "conclave member add" if the cluster no longer lists this host.`+"\n"+
 		`To restore a backup instead, run "conclave restore" before you start this host.`)
 }

@@ -16,7 +16,13 @@ func (s *Session) NoteAutopilot(ctx context.Context, cl *clientv3.Client) {
 	if err != nil || report.GetAutopilot() == nil {
 		return
 	}
-	fmt.Fprint(s.CLI.App.ErrWriter, "This cluster runs with autopilot. Add the new host to discovery, and start it with --autopilot and the\n"+
-		"discovery flag of the other members. Do not set ETCD_INITIAL_CLUSTER unless they use --initial-cluster.\n"+
+
+	start := "Add the new host to discovery, and start it with --autopilot and the\n" +
+		"discovery flag of the other members. Do not set ETCD_INITIAL_CLUSTER unless they use --initial-cluster.\n"
+	if report.GetAutopilot().GetOwnMembers() {
+		start = "Start the new host with --autopilot and the discovery URL or token of the other members,\n" +
+			"and without ETCD_INITIAL_CLUSTER. If that has expired, the host needs a join token.\n"
+	}
+	fmt.Fprint(s.CLI.App.ErrWriter, "This cluster runs with autopilot. "+start+
 		"Autopilot removes voters beyond its target size. To grow, run "+CommandLine(s.CLI.App, "member", "resize")+" before you start the host.\n")
 }
