@@ -18,6 +18,7 @@ const servesSecurely = "serving client traffic securely"
 type registryLAN struct {
 	*lan
 	t        *testing.T
+	service  *process
 	url      string
 	endpoint string // of client
 }
@@ -33,7 +34,7 @@ func newRegistryLAN(t *testing.T, size int) *registryLAN {
 	}
 
 	service := "http://" + hubAddr + ":8087"
-	launch(t, "discovery", w.hub.home, w.hub.command(conclave, "discovery", "serve", "--listen-discovery-urls", service)...)
+	w.service = launch(t, "discovery", w.hub.home, w.hub.command(conclave, "discovery", "serve", "--listen-discovery-urls", service)...)
 	testkit.UntilNoError(t, serveTimeout, "a discovery URL", func() error {
 		out, err := tryRun("", "", w.hub.command("curl", "-fsS", "--noproxy", "*", fmt.Sprintf("%s/new?size=%d", service, size))...)
 		w.url = strings.TrimSpace(out)

@@ -24,6 +24,7 @@ var sameSettings = map[string]func(w *registryLAN) []string{
 		w.publishHosts()
 		return []string{"--initial-cluster", w.staticList()}
 	},
+	"url": func(w *registryLAN) []string { return []string{"--discovery", w.url} },
 }
 
 // publishHosts runs a name server with the addresses and the SRV records of all hosts.
@@ -111,6 +112,29 @@ func TestNamespacesRoot_sameSettingsHealALostDisk(t *testing.T) {
 				p.Stop()
 			}
 		})
+	}
+}
+
+// Without a flag or the service, only the host record has the host's name and URLs.
+func TestNamespacesRoot_lostDiskHealsWithoutTheDiscoveryService(t *testing.T) {
+	w := newRegistryLAN(t, 3)
+	w.shareSecret()
+	flags := []string{"--discovery", w.url, "--autopilot"}
+	procs := w.startAll(flags...)
+	wiped := w.hosts[2]
+
+	w.service.Kill()
+	procs[2].Kill()
+	w.wipeDisk(wiped)
+	wantContains(t, "the doctor", w.run(wiped, append([]string{"doctor", "--verbose"}, flags...)...), "asks autopilot to add it")
+
+	procs[2] = w.start(wiped, flags...)
+	procs[2].AwaitOutput(serveTimeout, "asking the members in the host record", servesSecurely)
+	w.awaitHealthy(wiped)
+	want := fmt.Sprintf(", started, %s, https://%s:2380, https://%[2]s:2379, false", wiped.name, wiped.addr)
+	wantContains(t, "the members", w.admin(wiped, "member", "list"), want)
+	for _, p := range procs {
+		p.Stop()
 	}
 }
 
