@@ -41,7 +41,7 @@ func (w *world) local(h *host) start.Evidence {
 	e := start.Evidence{
 		Settings: start.Settings{
 			Name: h.addr.name(), PeerURLs: h.addr.urls(), Existing: h.onlyJoins(), Restore: h.restores(), Request: w.requestOf(h),
-			NeedsConsent: w.autopilot, Autopilot: w.autopilot, CanRejoin: w.autopilot,
+			NeedsConsent: w.autopilot, Autopilot: w.readmits(), CanRejoin: w.readmits(),
 			Timeout: time.Minute, NoPeerTimeout: time.Minute, ElectionTimeout: time.Second,
 		},
 		Dir: start.Directory{Content: d.content},
@@ -103,7 +103,10 @@ func (w *world) asCandidate(h *host) start.Evidence {
 	e.Record = w.recordOf(h)
 	e.Discovery = w.discovery()
 	e.Ticket = w.status(h)
-	e.Discovery.Plan = bootstrap.Plan{Self: uint64(h.addr), ClusterID: uint64(w.listed)}
+	e.Discovery.Plan = bootstrap.Plan{Self: uint64(h.addr), ClusterID: uint64(w.founders())}
+	if w.token != 0 {
+		w.readToken(h, &e.Discovery)
+	}
 	// The answers of one round add to the targets of the next.
 	for w.queryPeers(&e, 0); len(e.Targets()) > len(e.Peers); {
 		w.queryPeers(&e, 0)
@@ -157,7 +160,7 @@ func (w *world) asRunning(h *host) start.Evidence {
 	e.Running = &start.Running{Ready: h.ready, HasLeader: h.hasLeader, QuorumAt: h.disk.quorumAt.createdAt().Add(time.Second)}
 	if w.autopilot {
 		e.Discovery = w.discovery()
-	} else if h.disk.peers() != 0 {
+	} else if h.disk.peers() != 0 && w.token == 0 {
 		e.Settings.InitialPeers = w.discovery().URLs
 	}
 

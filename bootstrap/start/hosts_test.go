@@ -168,7 +168,7 @@ func (w *world) seekCluster(h *host) {
 
 		h.phase = founding
 		h.needsAll = step.NeedsAll || step.Action == start.Restore
-		h.founders = w.listed
+		h.founders = w.founders()
 		if w.autopilot {
 			h.founders = 0
 			for _, t := range h.ticket.consent {
@@ -183,7 +183,7 @@ func (w *world) seekCluster(h *host) {
 		if h.phase == founding && step.Problem.Cause != start.SilentHosts {
 			h.phase = waiting // the first start has failed
 		}
-		if w.autopilot && len(step.Cluster) > 0 {
+		if w.readmits() && len(step.Cluster) > 0 {
 			w.admit(h, w.at(addressOf(step.Cluster[0].URL)).disk.cluster)
 		}
 	default:
@@ -321,6 +321,9 @@ func (w *world) admit(h *host, c clusterRef) {
 	s := log.slotAt(h.addr)
 	if s != nil && !s.started && !s.voter {
 		return // it has been added
+	}
+	if s == nil && w.token != 0 {
+		return // an operator must add it
 	}
 
 	// Without a member at this address, use a vacant seat, or else one that no live host holds or is expected to take.

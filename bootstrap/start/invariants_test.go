@@ -37,6 +37,7 @@ const (
 	needlessStep
 	lateFounderRefused
 	startedTwice
+	tokenReused
 )
 
 func (v violation) String() string {
@@ -67,6 +68,7 @@ func (v violation) String() string {
 		sharedRecord:           "a second cluster on a host is not told that it shares the host record",
 		needlessStep:           "legitimate work needs an operator's step that it should not need",
 		lateFounderRefused:     "a founder that has never started is refused",
+		tokenReused:            "a discovery token has formed a second cluster",
 		startedTwice:           "a founder that has lost its data starts again under its member ID",
 	}[v]
 }
@@ -124,7 +126,7 @@ func (w *world) checkWithdrawal(h *host, step start.Step) {
 
 // checkCreation is called before hosts form or restore a cluster.
 func (w *world) checkCreation(founders []*host, restore bool) {
-	required := w.listed
+	required := w.founders()
 	hasRecord := false
 	for _, h := range founders {
 		if hasRecord = hasRecord || h.record.cluster != 0; !restore {
@@ -152,6 +154,8 @@ func (w *world) checkCreation(founders []*host, restore bool) {
 	case replacesCluster && w.oldSecret:
 		w.violate(foundedWithOldSecret)
 	case !w.any(w.hasData):
+	case w.token != 0 && !restore:
+		w.violate(tokenReused)
 	case hasRecord || restore:
 		w.exempt(undiscoverable)
 	default:
@@ -197,7 +201,7 @@ func (w *world) checkFiles(h *host) {
 func (w *world) checkHealing(h *host) {
 	d := h.disk
 	leader := w.serving(h.disk.cluster)
-	eligible := w.autopilot && d.outdated && d.successor == 0
+	eligible := w.readmits() && d.outdated && d.successor == 0
 	dispensable := leader != nil && leader.disk.log.index >= d.log.index && !leader.disk.log.rejects(d)
 	hasTwin := w.any(func(p *host) bool { return p.hasLeader && p.disk.cluster == d.cluster && p.disk.member == d.member })
 	if !eligible || !dispensable || hasTwin {

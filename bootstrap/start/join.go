@@ -187,6 +187,10 @@ func awaitAddition(e Evidence) Step {
 		p.Reason = "a cluster exists at " + describe(own) + ", but has no leader that could add this host"
 		p = p.or(StartHosts, "start its members that have their data").orRecover()
 	}
+	if p.Remedies == nil && e.Settings.listsOwnMembers() && !slices.ContainsFunc(own, Peer.isMember) {
+		p.Reason = "waiting until the hosts in the discovery token have formed their cluster"
+		p = p.or(StartHosts, "start them with their data directories").orNewToken()
+	}
 	if p.Remedies == nil && own[0].ListedAs.ID != 0 && !slices.ContainsFunc(own, Peer.isMember) { // this host has lost its ticket
 		p = p.or(StartOver, "if its founders keep waiting for this host and no cluster has ever served, stop all hosts, and on each").runOnHost("reset").
 			then("start them again").
@@ -322,18 +326,24 @@ func awaitMembers(e Evidence) Step {
 	return e.orStopJoining(p.or(StartHosts, "start that cluster's members")).wait(limit)
 }
 
+const neverFormed = "only if there never was a cluster, or you have deleted it on purpose"
+
+// orNewToken adds the remedies for hosts whose discovery token cannot form another cluster.
+func (p Problem) orNewToken() Problem {
+	const newToken = "start all hosts with a new discovery URL or token, and without --initial-cluster-state existing"
+	return p.orRestore("if all disks are lost").then(newToken).
+		or(ForgetCluster, neverFormed+", stop each host and reset it").runOnHost("reset", "--forget-cluster").then(newToken)
+}
+
 // orStopJoining adds the remedies for a host that only joins, if there is no cluster any more.
 func (e Evidence) orStopJoining(p Problem) Problem {
 	if e.Dir.Content != Empty {
 		return p.or(SetAside, "if all of them have lost their data, stop this host and reset it").runOnHost("reset").then("see docs/recovery.md")
 	}
 
-	const neverFormed = "only if there never was a cluster, or you have deleted it on purpose"
-	const newToken = "start all hosts with a new discovery URL or token, and without --initial-cluster-state existing"
 	switch s := e.Settings; {
 	case s.listsOwnMembers() && !s.withdrawn():
-		return p.orRestore("if all disks are lost").then(newToken).
-			or(ForgetCluster, neverFormed+", stop each host and reset it").runOnHost("reset", "--forget-cluster").then(newToken)
+		return p.orNewToken()
 	case s.withdrawn():
 		return p.or(FixSettings, "to return to the data from before the restore, stop this host, and follow the output of").runOnHost("restore", "--cancel").
 			orRestore("to restore after all").

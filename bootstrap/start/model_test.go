@@ -17,6 +17,7 @@ var extraEvents = flag.Int("extra-events", 0, "raise the bound of TestModel by t
 type scenario struct {
 	name      string
 	autopilot bool
+	token     bool // autopilot with a discovery token
 	hosts     int
 	// formed: the hosts have formed their cluster. Otherwise events also interrupt them after each round.
 	formed bool
@@ -41,6 +42,8 @@ var scenarios = []scenario{
 	{name: "autopilot at the first start", autopilot: true, hosts: 3, events: 2},
 	{name: "static list", hosts: 3, formed: true, events: 3},
 	{name: "static list at the first start", hosts: 3, events: 2},
+	{name: "a token", token: true, hosts: 3, formed: true, events: 2},
+	{name: "a token at the first start", token: true, hosts: 3, events: 2},
 	{name: "a late founder", hosts: 3, formed: true, beginning: lateEmpty, events: 2},
 	{name: "a late founder after a takeover", hosts: 3, formed: true, beginning: lateConverted, events: 2},
 	{name: "a late founder after snapshot restore", hosts: 3, formed: true, beginning: lateRestored, events: 2},
@@ -125,6 +128,9 @@ func (s scenario) firstState() world {
 	w := world{autopilot: s.autopilot}
 	for range s.hosts {
 		w.listed |= setOf(w.addHost(w.unusedAddress()).addr)
+	}
+	if s.token {
+		w.register()
 	}
 
 	switch {

@@ -96,6 +96,11 @@ func (w *world) withoutAdvice() string {
 		return "list or retire " + h.addr.name() // it waits until discovery lists it
 	}
 
+	if h := w.first(w.needsMemberAdd); h != nil {
+		w.add(h)
+		return "add " + h.addr.name() // the leader tells it so
+	}
+
 	someRestore := w.any(func(h *host) bool { return h.phase == founding && h.restores() })
 	if someRestore && w.any(func(h *host) bool { return h.phase == founding && !h.restores() }) {
 		w.requestEverywhere()
@@ -149,12 +154,14 @@ func (w *world) apply(h *host, p start.Problem, fix start.Fix) {
 	case start.RestoreBackup:
 		if allLost {
 			w.requestEverywhere()
+			w.replaceToken()
 		}
 	case start.RequestRestore, start.CancelRestore:
 		w.settleRequest(h, named, fix)
 	case start.ForgetCluster, start.StartOver:
 		if allLost && w.backup == 0 { // nothing was ever stored
 			w.startOver()
+			w.replaceToken()
 		} else if p.Cause == start.OtherCluster {
 			w.moveHost(h, w.at(addressOf(p.URLs[0])))
 		}

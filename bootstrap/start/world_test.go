@@ -41,6 +41,7 @@ func (s set) addresses() (all []address) {
 type world struct {
 	autopilot bool // with --cluster-size 3; otherwise the hosts have a static list
 	listed    set  // by discovery, or in the static list
+	token     set  // the addresses in a discovery token, with autopilot; 0 in the other two cases
 	used      set  // the addresses that hosts have ever had
 	hosts     [maxHosts]host
 	clusters  [10]cluster // from index 1
