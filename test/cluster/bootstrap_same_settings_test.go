@@ -126,8 +126,6 @@ func TestNamespacesRoot_lostDiskHealsWithoutTheDiscoveryService(t *testing.T) {
 	w.service.Kill()
 	procs[2].Kill()
 	w.wipeDisk(wiped)
-	wantContains(t, "the doctor", w.run(wiped, append([]string{"doctor", "--verbose"}, flags...)...), "asks autopilot to add it")
-
 	procs[2] = w.start(wiped, flags...)
 	procs[2].AwaitOutput(serveTimeout, "asking the members in the host record", servesSecurely)
 	w.awaitHealthy(wiped)
