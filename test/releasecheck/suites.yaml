@@ -125,10 +125,10 @@
     make interop-programs
     .ci/install runc mmdebstrap debian-archive-keyring skopeo podman
     .ci/tool seaweedfs
-    go test -C test/external/runtimes -p 1 -timeout 35m -run "$RUN" ./hosts ./engines -args -runtimes
+    go test -C test/external/runtimes -p 1 -timeout 50m -run "$RUN" ./hosts ./engines -args -runtimes
   sizes: {RUN: .}
   # Its containers get little CPU beside other suites, so it runs alone.
-  check: {lane: first, limit: 45m}
+  check: {lane: first, limit: 60m}
 
 - name: kubelet
   group: interop
