@@ -56,7 +56,8 @@ var peerSources = []PeerSource{staticPeers, urlPeers, registryPeers, srvPeers, d
 func PeerSourceOf(c Config) PeerSource {
 	for _, s := range peerSources {
 		if s.value(c) != "" {
-			s.DescribesHost = s.DescribesHost || c.findsOwnEntry()
+			neverRegisters := s.registry && c.JoinTokenFile != "" // the join token describes the host
+			s.DescribesHost = s.DescribesHost || c.findsOwnEntry() || neverRegisters
 			return s
 		}
 	}

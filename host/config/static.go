@@ -21,8 +21,7 @@ var staticPeers = PeerSource{
 // findsOwnEntry reports whether a host takes its name and URLs from its entry in --initial-cluster. That opens its
 // ports to the network, so only the built-in CA may decide who connects.
 func (c Config) findsOwnEntry() bool {
-	hasName := c.Name != "" || c.JoinTokenFile != ""
-	if c.InitialCluster == "" || hasName || c.AdoptCA || !c.BuiltInCA() {
+	if c.InitialCluster == "" || c.Name != "" || c.AdoptCA || !c.BuiltInCA() {
 		return false
 	}
 

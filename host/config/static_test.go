@@ -13,7 +13,10 @@ func TestStatic_describesOnlyAHostWithoutAName(t *testing.T) {
 		"only loopback":  {func(c *Config) { c.InitialCluster = "m1=https://127.0.0.1:2380" }, DefaultName},
 		"no built-in CA": {func(c *Config) { c.ClusterSecretFile = "" }, DefaultName},
 		"adoption":       {func(c *Config) { c.AdoptCA = true }, DefaultName},
-		"join token":     {func(c *Config) { c.JoinTokenFile = "token" }, DefaultName},
+		"join token":     {func(c *Config) { c.JoinTokenFile = "token" }, ""},
+		"join token and discovery URL": {func(c *Config) {
+			c.JoinTokenFile, c.InitialCluster, c.Discovery = "token", "", "https://discovery.example.com/token"
+		}, ""},
 	} {
 		c := NewConfig()
 		c.DataDir = t.TempDir()
