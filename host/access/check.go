@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -83,21 +84,22 @@ func (u User) check(needs []requirement) error {
 	}
 
 	// A denial is an error only if no group that the unit might add could grant the access. Otherwise it is a warning.
-	service := readUnit("/")
+	service := sync.OnceValue(func() Unit { return unitNamed(PackagedUnit) })
 	withUnitGroups := u
 	withUnitGroups.inAnyGroup = u.stopped
 
 	var warning error
 	for _, n := range needs {
-		if n.path == "" || u.grantedByUnit(service, n.path) {
+		path := filepath.Clean(n.path)
+		at, info := u.blockingPath(path, n.perm)
+		if n.path == "" || info == nil || u.grantedByUnit(service(), n.path) {
 			continue
 		}
 
-		path := filepath.Clean(n.path)
 		if at, info := withUnitGroups.blockingPath(path, n.perm); info != nil {
 			return u.denial(n, at, info)
 		}
-		if at, info := u.blockingPath(path, n.perm); info != nil && warning == nil {
+		if warning == nil {
 			warning = health.FileMayBeDenied.From(u.denial(n, at, info))
 		}
 	}
@@ -191,10 +193,10 @@ func ReadDenied(path string) bool {
 // AwaitsUnit reports whether this process may not read a file now, but could after a restart, because conclave.service
 // changes its owner.
 func AwaitsUnit(path string) bool {
-	return User{uid: os.Geteuid()}.awaits(readUnit("/"), path) && unix.Access(path, unix.R_OK) != nil
+	return ReadDenied(path) && User{uid: os.Geteuid()}.awaits(unitNamed(PackagedUnit), path)
 }
 
-func (u User) awaits(service unit, path string) bool {
+func (u User) awaits(service Unit, path string) bool {
 	const readByOwner = read << 6
 	info, err := os.Stat(path)
 	if err != nil || info.Mode()&readByOwner == 0 {
@@ -204,8 +206,8 @@ func (u User) awaits(service unit, path string) bool {
 }
 
 // grantedByUnit reports whether conclave.service gives a file to the user before each start.
-func (u User) grantedByUnit(service unit, path string) bool {
-	if service.user() != nameOf(u.uid) {
+func (u User) grantedByUnit(service Unit, path string) bool {
+	if service.value("User") != nameOf(u.uid) {
 		return false
 	}
 

@@ -50,16 +50,17 @@ func backupsIn(dir string) (paths []string) {
 
 // CheckVisible returns a problem.Problem if the sandbox of conclave.service hides the source of a restore.
 func CheckVisible(source string) error {
+	service := unitNamed(PackagedUnit)
 	path := config.LocalPath(source)
 	if target, err := filepath.EvalSymlinks(path); err == nil {
-		if err := checkVisible(readUnit("/"), target); err != nil {
+		if err := checkVisible(service, target); err != nil {
 			return err
 		}
 	}
-	return checkVisible(readUnit("/"), path)
+	return checkVisible(service, path)
 }
 
-func checkVisible(service unit, path string) error {
+func checkVisible(service Unit, path string) error {
 	setting := service.hiddenBy(path)
 	if setting == "" {
 		return nil

@@ -1,87 +1,118 @@
 package access
 
 import (
+	"bytes"
+	"context"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
-// A unit has the values of each setting of conclave.service and its drop-in files, in order.
-type unit map[string][]string
+// The units that the packages install.
+const (
+	PackagedUnit = "conclave.service"
+	etcdUnit     = "etcd.service" // of conclave-etcd-compat, or of etcd itself
+)
 
-// readUnit returns the unit that is installed below root. It is empty if there is none.
-func readUnit(root string) unit {
-	const name = "systemd/system/conclave.service"
+// showTimeout bounds one call of systemctl.
+const showTimeout = 25 * time.Second
 
-	for _, prefix := range []string{"etc", "usr/local/lib", "usr/lib", "lib"} { // in systemd's order
-		u := unit{}
-		u.read(filepath.Join(root, prefix, name))
-		if len(u) == 0 {
-			continue
-		}
+// properties are those that a Unit has.
+const properties = "Id,LoadState,ActiveState,UnitFileState,NeedDaemonReload,FragmentPath,User," +
+	"ExecStart,ExecStartPre,ExecSearchPath,Environment,EnvironmentFiles,UnsetEnvironment," +
+	"StateDirectory,LogsDirectory,ProtectHome,PrivateTmp,BindPaths,BindReadOnlyPaths,RootDirectory,RootImage"
 
-		dropIns, _ := filepath.Glob(filepath.Join(root, "etc", name+".d", "*.conf")) // the pattern is valid
-		for _, path := range dropIns {
-			u.read(path)
-		}
-		return u
+// A Unit has the properties of a service, as "systemctl show" prints them. Some have several lines. The nil Unit
+// stands for one that is not installed.
+type Unit map[string][]string
+
+// showUnits asks systemd for the installed units with these names or patterns. If systemd does not run, there are none.
+func showUnits(names ...string) ([]Unit, error) {
+	if _, err := os.Stat("/run/systemd/system"); err != nil { // see sd_booted(3)
+		return nil, nil //nolint:nilerr // see above
 	}
-	return nil
+
+	ctx, cancel := context.WithTimeout(context.Background(), showTimeout)
+	defer cancel()
+
+	var stderr bytes.Buffer
+	show := exec.CommandContext(ctx, "systemctl", append([]string{"show", "--property=" + properties, "--"}, names...)...)
+	show.Stderr = &stderr
+	out, err := show.Output()
+	if err != nil {
+		return nil, fmt.Errorf("systemctl show: %w: %s", err, bytes.TrimSpace(stderr.Bytes()))
+	}
+	return parseUnits(string(out)), nil
 }
 
-func (u unit) read(path string) {
-	text, _ := os.ReadFile(filepath.Clean(path)) // a missing file has no settings
-
-	for line := range strings.Lines(string(text)) {
-		key, value, found := strings.Cut(line, "=")
-		if !found {
-			continue
+// parseUnits reads the output of "systemctl show", which has an empty line between units.
+func parseUnits(output string) (units []Unit) {
+	for block := range strings.SplitSeq(output, "\n\n") {
+		u := Unit{}
+		for line := range strings.SplitSeq(block, "\n") {
+			if name, value, _ := strings.Cut(line, "="); value != "" {
+				u[name] = append(u[name], value)
+			}
 		}
 
-		key = strings.TrimSpace(key)
-		value = strings.TrimSpace(value)
-		if value == "" { // resets the setting
-			delete(u, key)
-			continue
+		if len(u) > 0 && u.value("LoadState") != "not-found" {
+			units = append(units, u)
 		}
-		u[key] = append(u[key], value)
 	}
+	return units
 }
 
-// user returns the value of User=, or "".
-func (u unit) user() string { return u.last("User") }
-
-// A Command says how conclave.service starts the member.
-type Command struct {
-	Arguments        string // what follows the program; the packaged unit has none
-	EnvironmentFiles []string
+// unitNamed returns nil if systemd does not respond, so that the permissions of the files decide.
+func unitNamed(name string) Unit {
+	units, _ := showUnits(name)
+	if len(units) == 0 {
+		return nil
+	}
+	return units[0]
 }
 
-// ServiceCommand returns the zero Command if the unit is not installed.
-func ServiceCommand() Command { return readUnit("/").command() }
+// value returns a property that has one line, or "".
+func (u Unit) value(property string) string { return strings.Join(u[property], " ") }
 
-func (u unit) command() (c Command) {
-	_, c.Arguments, _ = strings.Cut(u.last("ExecStart"), " ")
-	for _, file := range u["EnvironmentFile"] {
-		c.EnvironmentFiles = append(c.EnvironmentFiles, strings.TrimPrefix(file, "-")) // the dash makes it optional
+// listEntry matches an entry of a list. systemctl quotes one that has special characters.
+var listEntry = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\S+`)
+
+// list returns the entries of a property. It leaves escape sequences as they are.
+func (u Unit) list(property string) (entries []string) {
+	for _, entry := range listEntry.FindAllString(u.value(property), -1) {
+		entries = append(entries, strings.Trim(entry, `"`))
 	}
-	return c
+	return entries
 }
 
-// last returns the value of a setting that has only one, or "".
-func (u unit) last(setting string) string {
-	values := u[setting]
-	if len(values) == 0 {
-		return ""
+// A command is one line of ExecStart or ExecStartPre. systemctl does not quote the words of argv.
+type command struct {
+	program string
+	argv    []string
+}
+
+var commandLine = regexp.MustCompile(`^\{ path=(.*?) ; argv\[\]=(.*) ; ignore_errors=`)
+
+// commands returns the zero command for a line in an unknown format.
+func (u Unit) commands(property string) []command {
+	commands := make([]command, len(u[property]))
+	for i, line := range u[property] {
+		if match := commandLine.FindStringSubmatch(line); match != nil {
+			commands[i] = command{program: match[1], argv: strings.Fields(match[2])}
+		}
 	}
-	return values[len(values)-1]
+	return commands
 }
 
 // managedDirectory returns the directory that contains path, if systemd creates it for the user, or "".
-func (u unit) managedDirectory(path string) string {
-	for setting, parent := range map[string]string{"StateDirectory": "/var/lib", "LogsDirectory": "/var/log"} {
-		for name := range strings.FieldsSeq(strings.Join(u[setting], " ")) {
+func (u Unit) managedDirectory(path string) string {
+	for property, parent := range map[string]string{"StateDirectory": "/var/lib", "LogsDirectory": "/var/log"} {
+		for _, name := range u.list(property) {
 			if dir := filepath.Join(parent, name); within(dir, path) {
 				return dir
 			}
@@ -91,24 +122,28 @@ func (u unit) managedDirectory(path string) string {
 }
 
 // chowns reports whether the unit changes the owner of a file before each start.
-func (u unit) chowns(path string) bool {
-	return slices.ContainsFunc(u["ExecStartPre"], func(command string) bool {
-		words := strings.Fields(command)
-		return strings.HasSuffix(words[0], "chown") && slices.Contains(words, path)
+func (u Unit) chowns(path string) bool {
+	return slices.ContainsFunc(u.commands("ExecStartPre"), func(c command) bool {
+		return filepath.Base(c.program) == "chown" && slices.Contains(c.argv, path)
 	})
 }
 
+// bindMounts returns entries of the form SOURCE:DESTINATION:OPTIONS.
+func (u Unit) bindMounts() []string {
+	return slices.Concat(u.list("BindPaths"), u.list("BindReadOnlyPaths"))
+}
+
 // hiddenBy returns the setting that hides a path from the service, or "". A bind mount may make any path visible.
-func (u unit) hiddenBy(path string) string {
-	if len(u["BindPaths"])+len(u["BindReadOnlyPaths"]) > 0 {
+func (u Unit) hiddenBy(path string) string {
+	if len(u.bindMounts()) > 0 {
 		return ""
 	}
 
-	for setting, dirs := range map[string][]string{"ProtectHome": {"/home", "/root", "/run/user"}, "PrivateTmp": {"/tmp", "/var/tmp"}} {
-		value := u.last(setting)
-		hides := !slices.Contains([]string{"", "no", "false", "off", "0", "read-only"}, strings.ToLower(value))
+	for property, dirs := range map[string][]string{"ProtectHome": {"/home", "/root", "/run/user"}, "PrivateTmp": {"/tmp", "/var/tmp"}} {
+		value := u.value(property)
+		hides := !slices.Contains([]string{"", "no", "read-only"}, value)
 		if hides && slices.ContainsFunc(dirs, func(dir string) bool { return within(dir, path) }) {
-			return setting + "=" + value
+			return property + "=" + value
 		}
 	}
 	return ""

@@ -36,7 +36,7 @@ type User struct {
 func (u User) ID() int { return u.uid }
 
 // MemberUser returns the user that runs the member with these settings, which have their defaults. For root, that is
-// the user of the running member, the owner of its files, or the user of conclave.service. known is false if there
+// the user of the running member, the owner of its files, or the user of its service. known is false if there
 // is none of these. Any other caller is taken for the member's user.
 func MemberUser(c config.Config) (u User, known bool) {
 	if os.Geteuid() != 0 {
@@ -62,8 +62,10 @@ func MemberUser(c config.Config) (u User, known bool) {
 		}
 	}
 
-	if within("/var/lib/conclave", c.DataDir) { // another directory may not be the service's
-		return userOfUnit(readUnit("/"))
+	for dir, unit := range map[string]string{"/var/lib/conclave": PackagedUnit, "/var/lib/etcd": etcdUnit} {
+		if within(dir, c.DataDir) { // another directory may not be the service's
+			return userOfUnit(unitNamed(unit))
+		}
 	}
 	return User{}, false
 }
@@ -76,14 +78,14 @@ func responds(path string) bool {
 	}) == nil
 }
 
-func userOfUnit(service unit) (u User, known bool) {
-	account, err := user.Lookup(service.user())
-	if err != nil {
+func userOfUnit(service Unit) (u User, known bool) {
+	account, err := user.Lookup(service.value("User"))
+	if err != nil || !service.runsConclave() {
 		return User{}, false
 	}
 
 	uid, _ := strconv.Atoi(account.Uid) // it is a number on Unix
-	return User{uid: uid, groups: groupsOf(uid, 0), source: "the user of conclave.service", stopped: true}, true
+	return User{uid: uid, groups: groupsOf(uid, 0), source: "the user of " + service.value("Id"), stopped: true}, true
 }
 
 // userOfProcess returns the user of the process that has written its PID to a lock file, and still has that open.

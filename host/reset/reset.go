@@ -46,6 +46,8 @@ type Plan struct {
 	AllowsForming bool
 	// NoRecord reports that Options.ForgetCluster has found nothing to delete.
 	NoRecord bool
+	// NoData reports that the directory shows no member, not even one that was set aside.
+	NoData bool
 	// Resumed reports that Run has first finished an interrupted reset.
 	Resumed bool
 }
@@ -53,6 +55,12 @@ type Plan struct {
 // Empty reports whether there is nothing to do.
 func (p Plan) Empty() bool {
 	return p.Aside == datadir.Aside{} && len(p.ToDelete) == 0 && !p.DropsRequest && !p.AllowsForming
+}
+
+// MissingData explains NoData, after the words "this host has".
+func (p Plan) MissingData() string {
+	return "no data in " + p.DataDir + ", and shows no other data directory. " +
+		"That is expected on a new host or disk; otherwise, check --data-dir and its mount"
 }
 
 func (p *Plan) warn(format string, args ...any) {
@@ -64,14 +72,19 @@ func (p *Plan) warn(format string, args ...any) {
 func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) {
 	allowsForming := o.ForgetCluster && (!o.KeepData || !datadir.IsDataDir(cfg.WithDefaults().DataDir))
 
-	h, p, err := lock(cfg, nil)
+	h, err := stoppedHost(cfg, nil)
+	if err != nil {
+		return p, err
+	}
+	if err := h.CheckDirectory(host.DoubtEmpty); err != nil {
+		return p, err
+	}
+
+	p, err = lockHost(h)
 	switch {
 	case err == nil:
 		defer func() { err = errors.Join(err, h.Dir.Close()) }()
 	case errors.Is(err, durable.ErrInUse) && allowsForming && o.KeepData:
-		if h, err = stoppedHost(cfg, nil); err != nil {
-			return p, err
-		}
 	default:
 		return p, err
 	}
@@ -96,24 +109,44 @@ func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) 
 	return p, p.execute(h)
 }
 
-// lock locks the data directory of a stopped member, and begins a plan for it. The request may be nil. The caller
-// closes the host's Dir.
+// lock is lockHost for a restore, or for its cancellation if the request is nil. It refuses a directory that the member
+// does not use.
 func lock(cfg config.Config, request *datadir.RestoreRequest) (*host.Host, Plan, error) {
 	h, err := stoppedHost(cfg, request)
 	if err != nil {
 		return nil, Plan{}, err
 	}
 
-	p := Plan{DataDir: h.Dir.Path, Resumed: h.Dir.ResetPending()}
+	switch {
+	case request == nil && h.Dir.HasRequestFiles(): // a request in the wrong directory can be canceled
+	case request != nil && h.Config.BuiltInCA(): // once the data is set aside, a start compares the host record too
+		err = h.CheckDirectory(host.DoubtDirectory)
+	default:
+		err = h.CheckDirectory(host.DoubtEmpty)
+	}
+	if err != nil {
+		return nil, Plan{}, err
+	}
+
+	p, err := lockHost(h)
+	if p.NoData {
+		p.warn("this host has %s", p.MissingData())
+	}
+	return h, p, err
+}
+
+// lockHost locks the data directory of a stopped member, and begins a plan for it. The caller closes the host's Dir.
+func lockHost(h *host.Host) (Plan, error) {
+	p := Plan{DataDir: h.Dir.Path, Resumed: h.Dir.ResetPending(), NoData: h.HasNoData()}
 	if err := h.Lock(); errors.Is(err, durable.ErrInUse) {
-		return nil, p, inUse(h.Dir.Path)
+		return p, inUse(h.Dir.Path)
 	} else if err != nil {
-		return nil, p, err
+		return p, err
 	}
 
 	p.Member, _, _ = h.Dir.Load() // an unusable directory is a reason for a reset
 	h.SetIdentity(p.Member)
-	return h, p, nil
+	return p, nil
 }
 
 // stoppedHost describes the host of a stopped member. The request may be nil. Without a cluster secret, only the

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -132,6 +133,11 @@ func (s *Settings) Override(flags []Given) {
 
 // IsGiven reports whether a flag was set to a value, on the command line, by a variable or by the file.
 func (s *Settings) IsGiven(name string) bool { return s.given[name] != "" }
+
+// SameInput reports whether two settings were read from the same file, or from the same values.
+func (s *Settings) SameInput(other *Settings) bool {
+	return s.File == other.File && maps.Equal(s.given, other.given)
+}
 
 // GivenBesides reports whether any flag except these was set, on the command line, by a
 // variable or by the file.

@@ -5,21 +5,39 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/host/config"
 )
 
-// survivorSettings returns the settings of this host's member, or nil if --data-dir names the survivor.
+// survivorSettings returns the settings of this host's member, or nil if only --data-dir names the survivor.
+// It refuses a directory that the member does not use.
 func survivorSettings(c *cli.Context) (*daemon.Config, error) {
+	member, err := findSurvivor(c)
+	if err != nil {
+		return nil, err
+	}
+
+	h, err := host.Describe(recoverConfig(c, member), zerolog.Nop())
+	if err != nil {
+		return nil, err
+	}
+	return member, h.CheckDirectory(host.DoubtEmpty)
+}
+
+func findSurvivor(c *cli.Context) (*daemon.Config, error) {
 	switch {
-	case c.String("data-dir") != "":
-		return nil, nil
-	case c.IsSet("data-dir"):
+	case c.IsSet("data-dir") && c.String("data-dir") == "":
 		return nil, exit.Failf(exit.BadArgs, "--data-dir is empty: specify the data directory of the surviving member")
+	case c.IsSet("config-file") && c.String("config-file") == "":
+		return nil, exit.Failf(exit.BadArgs, "--config-file is empty: specify the configuration file of the surviving member")
+	case c.IsSet("data-dir") && !c.IsSet("config-file"):
+		return nil, nil
 	}
 
 	server, err := session.MemberSettings(c, session.MemberOptions{IgnoreFlags: true})
@@ -29,6 +47,9 @@ func survivorSettings(c *cli.Context) (*daemon.Config, error) {
 	if server.Origin == session.FromNowhere {
 		return nil, exit.Failf(exit.BadArgs, "--data-dir is required, because this host has no %s: specify the data directory of the surviving member",
 			session.PackagedSettings)
+	}
+	if err := server.CheckUnit(); err != nil {
+		return nil, exit.With(exit.BadArgs, err)
 	}
 
 	fmt.Fprintln(session.NotesWriter(c), server.Source())

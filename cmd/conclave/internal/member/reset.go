@@ -51,6 +51,9 @@ func runReset(c *cli.Context) error {
 	if server.Origin == session.FromNowhere {
 		return exit.Failf(exit.BadArgs, "specify the member: pass the server's flags, such as --data-dir, or its --config-file")
 	}
+	if err := server.CheckUnit(); err != nil {
+		return exit.With(exit.BadArgs, err)
+	}
 	fmt.Fprintln(session.NotesWriter(c), server.Source())
 
 	o.Confirm = func(p reset.Plan) error {
@@ -85,6 +88,9 @@ func printResetPlan(c *cli.Context, p reset.Plan) {
 	printLine := func(format string, args ...any) { fmt.Fprintln(w, term.Sprintf(w, format, args...)) }
 	if p.Resumed {
 		printLine("Completed an interrupted reset.")
+	}
+	if p.NoData {
+		printLine("This host has %s.", p.MissingData())
 	}
 	switch {
 	case p.Empty():

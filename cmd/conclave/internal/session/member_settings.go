@@ -94,7 +94,7 @@ func FindMember(c *cli.Context, s Search) *Member {
 type MemberOptions struct {
 	// Overrides are the server flags that never select the settings, but replace values in those that were found.
 	Overrides []string
-	// IgnoreFlags is for a command that applies its flags itself.
+	// IgnoreFlags is for a command that applies its flags itself, except --config-file.
 	IgnoreFlags bool
 	// WarnIfUnreadable makes it a warning instead of an error if PackagedEnvironment is needed and cannot be read.
 	WarnIfUnreadable bool
@@ -106,7 +106,7 @@ func MemberSettings(c *cli.Context, o MemberOptions) (*Member, error) {
 	var flags, overrides []settings.Given
 	for _, flag := range GivenServerFlags(c) {
 		switch {
-		case o.IgnoreFlags:
+		case o.IgnoreFlags && flag.Name != "config-file":
 		case slices.Contains(o.Overrides, flag.Name), slices.Contains(keyFileFlags, flag.Name):
 			overrides = append(overrides, flag)
 		default:

@@ -1,17 +1,19 @@
 package session
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
+	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/host/access"
 )
 
@@ -24,7 +26,7 @@ var (
 // serviceMember returns the settings with which conclave.service starts the member: those in PackagedSettings,
 // unless PackagedEnvironment configures the member without it. If neither does, Settings is nil.
 func serviceMember() *Member {
-	environ, err := readEnvironmentFile(PackagedEnvironment)
+	environ, err := access.ReadEnvironmentFile(PackagedEnvironment)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
@@ -44,32 +46,44 @@ func serviceMember() *Member {
 	return m
 }
 
-// CheckUnit returns an error if the settings are those in the packaged files, but the unit may select others.
+// CheckUnit returns an error if the settings are those in the packaged files, but systemd or a host record shows that
+// the member may use others.
 func (m *Member) CheckUnit() error {
 	if m.Origin != FromService {
 		return nil
 	}
-	return checkCommand(access.ServiceCommand())
-}
 
-func checkCommand(service access.Command) error {
-	const remedy = `pass the member's --config-file, or all of its flags; "systemctl cat conclave" shows them`
-	if service.Arguments != "" {
-		return errors.New("conclave.service has its own flags in ExecStart=, which may select other settings: " + remedy)
+	h, err := host.Describe(m.Config, zerolog.Nop())
+	if err != nil {
+		return err
 	}
 
-	for _, path := range service.EnvironmentFiles {
-		environ, _ := readEnvironmentFile(path) // a missing file selects nothing
-		if path != PackagedEnvironment && slices.ContainsFunc(environ, selectsSettings) {
-			return fmt.Errorf("conclave.service also reads %s, which selects other settings: %s", path, remedy)
-		}
+	service, err := access.PackagedService(m.File, h.Config.DataDir, h.Config.WalDir)
+	if err != nil {
+		return err
+	}
+	if err := m.checkVariables(service); err != nil {
+		return err
+	}
+	return h.CheckDirectory(host.DoubtName)
+}
+
+// checkVariables returns an error unless the variables of the service, which may be nil, lead to these settings.
+func (m *Member) checkVariables(service access.Unit) error {
+	if service == nil || m.unreadable != nil { // MemberSettings has reported the latter
+		return nil
+	}
+
+	environ, err := service.Environ()
+	if err != nil {
+		return access.OtherSettings(access.PackagedUnit, "has variables that cannot be read (%v)", err)
+	}
+
+	actual := settings.Read(nil, environ, settings.OwnDefaults)
+	if !actual.SameInput(serviceMember().Settings) { // m has the command's overrides
+		return access.OtherSettings(access.PackagedUnit, "does not take them from %s alone", cmp.Or(m.File, m.source))
 	}
 	return nil
-}
-
-func selectsSettings(variable string) bool {
-	name, _, _ := strings.Cut(variable, "=")
-	return slices.Contains([]string{"CONCLAVE_CONFIG_FILE", "CONCLAVE_DATA_DIR", "ETCD_CONFIG_FILE", "ETCD_DATA_DIR"}, name)
 }
 
 // IsService reports whether these are the settings of conclave.service.
@@ -83,7 +97,7 @@ func (m *Member) UseServiceCredentials(c *cli.Context) error {
 		return nil
 	}
 
-	environ, err := readEnvironmentFile(PackagedEnvironment)
+	environ, err := access.ReadEnvironmentFile(PackagedEnvironment)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		Warn(c, err.Error()+"; if the S3 credentials are in that file, run the command as root")
 	}
@@ -97,32 +111,4 @@ func (m *Member) UseServiceCredentials(c *cli.Context) error {
 		}
 	}
 	return nil
-}
-
-// readEnvironmentFile returns the variables in an EnvironmentFile of systemd, as NAME=value. As in systemd, the
-// last assignment of a name applies.
-func readEnvironmentFile(path string) (environ []string, err error) {
-	text, err := os.ReadFile(filepath.Clean(path))
-
-	for line := range strings.Lines(strings.ReplaceAll(string(text), "\\\n", "")) {
-		name, value, found := strings.Cut(strings.TrimSpace(line), "=")
-		isComment := strings.HasPrefix(name, "#") || strings.HasPrefix(name, ";")
-		if !found || isComment {
-			continue
-		}
-
-		prefix := strings.TrimSpace(name) + "="
-		environ = slices.DeleteFunc(environ, func(earlier string) bool { return strings.HasPrefix(earlier, prefix) })
-		environ = append(environ, prefix+unquote(strings.TrimSpace(value)))
-	}
-	return environ, err
-}
-
-func unquote(value string) string {
-	for _, quote := range []string{`"`, `'`} {
-		if inner, quoted := strings.CutPrefix(value, quote); quoted {
-			return strings.TrimSuffix(inner, quote)
-		}
-	}
-	return value
 }

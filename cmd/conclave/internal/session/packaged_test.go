@@ -94,21 +94,33 @@ func TestUseServiceCredentials(t *testing.T) {
 	}
 }
 
-func TestCheckCommand(t *testing.T) {
-	t.Chdir(t.TempDir())
-	testkit.Must(t, os.WriteFile("aws.env", []byte("AWS_CONFIG_FILE=/etc/aws\n"), 0o600))
-	testkit.Must(t, os.WriteFile("other.env", []byte("CONCLAVE_CONFIG_FILE=/etc/other.yaml\n"), 0o600))
+func TestCheckVariables(t *testing.T) {
+	const packaged, variables = "CONCLAVE_CONFIG_FILE=usual.yaml", "CONCLAVE_DATA_DIR=data"
 
-	for _, c := range []struct {
-		service access.Command
-		refused bool
+	for name, c := range map[string]struct {
+		environment, inUnit, otherFile, unset string
+		refused                               bool
 	}{
-		{access.Command{EnvironmentFiles: []string{PackagedEnvironment, "aws.env", "missing.env"}}, false},
-		{access.Command{EnvironmentFiles: []string{PackagedEnvironment, "other.env"}}, true},
-		{access.Command{Arguments: "--config-file /etc/other.yaml"}, true},
+		"packaged":                      {environment: packaged},
+		"variables":                     {environment: variables, inUnit: `GOGC=50 "A=b c"`},
+		"credentials":                   {environment: packaged, otherFile: "AWS_CONFIG_FILE=/etc/aws"},
+		"the file overrides variables":  {environment: packaged, inUnit: "CONCLAVE_DATA_DIR=other CONCLAVE_CONFIG_FILE=other.yaml"},
+		"the unit names the file":       {inUnit: packaged},
+		"nothing names the file":        {refused: true},
+		"the unit has the directory":    {inUnit: `"CONCLAVE_DATA_DIR=/srv/my data"`, refused: true},
+		"the unit has another variable": {environment: variables, inUnit: "ETCD_WAL_DIR=/srv/log", refused: true},
+		"a later file":                  {environment: packaged, otherFile: "CONCLAVE_CONFIG_FILE=other.yaml", refused: true},
+		"unset":                         {environment: packaged, unset: "CONCLAVE_CONFIG_FILE", refused: true},
 	} {
-		if err := checkCommand(c.service); (err != nil) != c.refused {
-			t.Errorf("%v: %v", c.service, err)
+		installService(t, c.environment, "data-dir: usual")
+		testkit.Must(t, os.WriteFile("other.env", []byte(c.otherFile), 0o600))
+		service := access.Unit{
+			"Environment": {c.inUnit}, "UnsetEnvironment": {c.unset},
+			"EnvironmentFiles": {"env (ignore_errors=no)", "*.env (ignore_errors=no)", "missing (ignore_errors=yes)"},
+		}
+
+		if err := serviceMember().checkVariables(service); (err != nil) != c.refused {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
