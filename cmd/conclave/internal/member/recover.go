@@ -31,7 +31,8 @@ func recoverCommand() *cli.Command {
 			"Without --data-dir, the command takes the member's directories, keys and discovery from the server's variables, or else\n" +
 			"from the service's settings in /etc/conclave. Its flags override them.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "data-dir", Usage: "data directory of the surviving member; with this flag, no other settings are read (default: that of this host's member)"},
+			&cli.StringFlag{Name: "config-file", Usage: "configuration file of the surviving member (default: the settings of this host's member)"},
+			&cli.StringFlag{Name: "data-dir", Usage: "data directory of the surviving member; without --config-file, no other settings are read (default: that of this host's member)"},
 			&cli.StringFlag{Name: "wal-dir", Usage: "WAL directory of the member, if it is outside --data-dir"},
 			&cli.StringSliceFlag{Name: "survivor", Usage: "data directory of another stopped member, or a copy of it, to compare with (repeatable)"},
 			&cli.StringFlag{Name: "cluster-secret-file", Usage: "cluster secret, for contacting the other members (default: " + daemon.DefaultClusterSecretFile + " if present)"},
