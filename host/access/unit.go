@@ -40,8 +40,9 @@ func showUnits(names ...string) ([]Unit, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), showTimeout)
 	defer cancel()
 
+	// Without --all, a pattern does not match a stopped unit.
 	var stderr bytes.Buffer
-	show := exec.CommandContext(ctx, "systemctl", append([]string{"show", "--property=" + properties, "--"}, names...)...)
+	show := exec.CommandContext(ctx, "systemctl", append([]string{"show", "--all", "--property=" + properties, "--"}, names...)...)
 	show.Stderr = &stderr
 	out, err := show.Output()
 	if err != nil {
