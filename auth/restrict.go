@@ -131,3 +131,6 @@ func (r *Role) restrictTo(later *Role, note func(string, ...any)) *Role {
 
 // allows reports whether g includes all of a permission.
 func (g grant) allows(p *authpb.Permission) bool { return g.includes(grantOf([]*authpb.Permission{p})) }
+
+// AccessBuckets returns the names of the buckets that Restrict needs of the later state.
+func AccessBuckets() [][]byte { return [][]byte{bucketAuth, bucketUsers, bucketRoles} }

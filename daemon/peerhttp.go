@@ -21,7 +21,7 @@ import (
 )
 
 // preJoinPaths are the paths that a host may request before it is a member.
-var preJoinPaths = []string{"/members", host.RestorePath, host.StatusPath, host.TakeoverPath}
+var preJoinPaths = []string{"/members", host.RestorePath, host.RestoreAccessPath, host.StatusPath, host.TakeoverPath}
 
 // A reporter answers questions about this member on the peer port, and asks the other members.
 type reporter struct {
@@ -78,6 +78,9 @@ func (rep *reporter) peerHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	case host.RestorePath:
 		body = rep.restorer.restoreStatus()
+	case host.RestoreAccessPath:
+		rep.restorer.serveAccess(w, r)
+		return
 	case host.TakeoverPath:
 		body = rep.takeoverReport()
 	case host.HistoryPath:

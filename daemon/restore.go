@@ -51,7 +51,8 @@ func (r *restorer) restoreStatus() restore.Status {
 }
 
 // A restorer restores an empty host, for a request or --restore-from. The hosts poll each other's status, agree on one
-// backup, stage it, and commit it once their state hashes match. restore.Decide chooses each step.
+// backup and on the newest of their old data, stage the result, and commit it once their state hashes match.
+// restore.Decide chooses each step.
 type restorer struct {
 	host          *host.Host
 	log           zerolog.Logger
@@ -65,7 +66,14 @@ type restorer struct {
 	request    restore.Request
 	requestErr error // from parsing the restore flags; reported only if a restore is needed
 	plan       restore.Plan
-	staged     datadir.Restored
+	replayed   *restore.Result
+	// survey is what this host's old data adds to replayed.
+	survey datadir.Survey
+	// servedAccess is the content of the file that status.Serves names.
+	servedAccess atomic.Pointer[[]byte]
+	client       *host.Client
+	// peers are the statuses that the current step was decided on.
+	peers []restore.Status
 	// failedAt is when the phase became Failed.
 	failedAt time.Time
 }
@@ -83,11 +91,10 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 	plan := r.host.ID.Plan()
 	// Connect under a different ID: running members would reject the one that this host had before it lost its data.
 	plan.Self = ^plan.Self
-	client, err := r.host.Client(plan)
-	if err != nil {
+	if r.client, err = r.host.Client(plan); err != nil {
 		return err
 	}
-	defer client.Close()
+	defer r.client.Close()
 
 	defer func() {
 		if abortErr := r.host.Dir.AbortStaged(); abortErr != nil {
@@ -106,7 +113,8 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 	for {
 		r.published.Store(new(r.status))
 		branchSelected := r.host.Config.RestoreIncarnation != ""
-		next := restore.Decide(r.status, r.fetchStatuses(ctx, client), branchSelected)
+		r.peers = r.fetchStatuses(ctx)
+		next := restore.Decide(r.status, r.peers, branchSelected)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -143,14 +151,16 @@ func (r *restorer) execute(ctx context.Context, next restore.Decision, candidate
 	case restore.Refuse:
 		err = errors.New(next.Reason)
 	case restore.Retime:
+		r.status = r.status.WithoutState()
 		r.status.Time = next.Time
 		r.status.Offer = restore.Offer{}
-		r.status.State = ""
 		r.request.Time = time.Unix(next.Time, 0)
 	case restore.List:
 		err = r.selectBackup(ctx)
+	case restore.Replay:
+		err = r.replayBackup(ctx)
 	case restore.Build:
-		err = r.stageBackup(ctx)
+		err = r.stageBackup(ctx, next.Old)
 	case restore.Commit:
 		if err := candidate.Confirm(ctx); err != nil {
 			return err
@@ -203,43 +213,73 @@ func (r *restorer) selectBackup(ctx context.Context) error {
 	}
 	if offer := plan.Offer(); offer != r.status.Offer && !offer.Older(r.status.Offer) {
 		r.plan = plan
+		r.status = r.status.WithoutState()
 		r.status.Offer = offer
-		r.status.State = ""
 	}
 	return nil
 }
 
-// stageBackup restores the selected backup into a staging directory, and records its state hash.
-func (r *restorer) stageBackup(ctx context.Context) (err error) {
+// replayBackup replays the selected backup in a staging directory, and compares this host's old data with it.
+func (r *restorer) replayBackup(ctx context.Context) (err error) {
+	r.status = r.status.WithoutState()
+	r.published.Store(new(r.status))
+
 	r.log.Info().Str("backup", r.status.Offer.Text).Msg("the hosts are empty and agree on a backup; restoring it")
 	r.setWaitReason("this host is downloading and replaying the backup")
-	id := r.host.ID
-	id.Restore = &datadir.Restoration{Agreed: new(r.status)}
-	if r.staged, err = r.host.Dir.Stage(ctx, r.plan, id, r.log); err != nil {
+	if r.replayed, err = r.host.Dir.Replay(ctx, r.plan); err != nil {
 		return r.host.WithKeyHint(err)
 	}
 
-	facts, warnings := r.host.DescribeRestore(*r.staged.Backup)
-	r.log.Info().Strs("summary", facts).Int64("revision", r.staged.Revision).Int("keys", r.staged.Keys).Msg("restored the backup")
-	if r.staged.Warning != "" {
-		warnings = append(warnings, r.staged.Warning)
+	r.survey = r.host.Dir.Survey(r.replayed, r.host.Now(), r.log)
+	r.servedAccess.Store(new(r.survey.AccessFile))
+	r.status.Own = new(r.survey.OldData)
+	return nil
+}
+
+// stageBackup completes the replayed backup with the hosts' old data, and records its state hash.
+func (r *restorer) stageBackup(ctx context.Context, old restore.OldData) (err error) {
+	var access []byte
+	if old.Access.Exists() {
+		if access, err = r.fetchAccess(ctx, old.Access); err != nil { // that host may be restarting
+			r.setWaitReason(err.Error())
+			r.log.Warn().Err(err).Msg("waiting for the other hosts to restore")
+			wait.For(ctx, relistInterval)
+			return nil
+		}
+	}
+
+	r.status.Used = old
+	id := r.host.ID
+	id.Restore = &datadir.Restoration{Agreed: new(r.status)}
+	staged, err := r.host.Dir.Stage(r.replayed, old, access, id, r.log)
+	if err != nil {
+		return err
+	}
+
+	facts, warnings := r.host.DescribeRestore(host.Restore{Result: *staged.Backup, Survey: r.survey})
+	r.log.Info().Strs("summary", facts).Int64("revision", staged.Revision).Int("keys", staged.Keys).Msg("restored the backup")
+	if staged.Warning != "" {
+		warnings = append(warnings, staged.Warning)
 	}
 	for _, text := range warnings {
 		r.log.Warn().Msg(text)
 	}
-	r.status.State = r.staged.Hash()
+	r.servedAccess.Store(&access)
+	r.status.State = staged.Hash()
 	return nil
 }
 
 // fetchStatuses returns the status of all other planned hosts.
-func (r *restorer) fetchStatuses(ctx context.Context, client *host.Client) []restore.Status {
+func (r *restorer) fetchStatuses(ctx context.Context) []restore.Status {
 	others := slices.DeleteFunc(slices.Clone(r.host.ID.Members), func(m bootstrap.Member) bool { return m.ID == r.host.ID.MemberID })
 	statuses := make([]restore.Status, len(others))
 	var wg sync.WaitGroup
 	for i, m := range others {
 		wg.Go(func() {
 			for _, u := range m.PeerURLs {
-				if statuses[i] = r.fetchStatus(ctx, client, u); statuses[i].Phase != restore.Absent {
+				statuses[i] = r.fetchStatus(ctx, u)
+				statuses[i].URL = u
+				if statuses[i].Phase != restore.Absent {
 					break
 				}
 			}
@@ -251,10 +291,10 @@ func (r *restorer) fetchStatuses(ctx context.Context, client *host.Client) []res
 }
 
 // fetchStatus returns the status of one host. Only a host that accepts no connections is reported as Absent.
-func (r *restorer) fetchStatus(ctx context.Context, client *host.Client, url string) (s restore.Status) {
+func (r *restorer) fetchStatus(ctx context.Context, url string) (s restore.Status) {
 	requestCtx, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 	defer cancel()
-	reply, err := client.Get(requestCtx, url, host.RestorePath)
+	reply, err := r.client.Get(requestCtx, url, host.RestorePath)
 	switch {
 	case err != nil:
 		probeCtx, cancel := context.WithTimeout(ctx, host.ProbeTimeout)

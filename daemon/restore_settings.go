@@ -15,5 +15,8 @@ func (r *restorer) emptyStatus() *restore.Status {
 	if c.RestoreCopy {
 		settings += ", with --restore-copy"
 	}
+	if c.RestoreExactAccess {
+		settings += ", with --restore-exact-access"
+	}
 	return &restore.Status{Host: c.Name, Phase: restore.Empty, Settings: settings, Relative: relative}
 }

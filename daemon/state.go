@@ -176,6 +176,9 @@ func (a *attempt) openState(context.Context) error {
 		return errors.Join(err, machine.Close())
 	}
 	a.dropVoidRequest()
+	if err := a.host.Dir.DropRestoredAccess(); err != nil {
+		a.log.Warn().Err(err).Msg("cannot delete a file of the restore; it has password hashes")
+	}
 	a.repairer.opening.Store(true)
 	a.onClose("state file", a.logOnError("state file", machine.Close))
 	a.mesh.KnowRemoved(func(id uint64) bool { return machine.View().Members.Removed(id) })

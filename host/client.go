@@ -38,6 +38,8 @@ const (
 	// MaxErrorBytes bounds the displayed part of an error response.
 	MaxErrorBytes = 1 << 10
 	maxReplyBytes = 1 << 20
+	// downloadTimeout bounds Download.
+	downloadTimeout = 2 * time.Minute
 )
 
 // ReportTimeoutAt returns how long to wait for a report over a link with a known round-trip time. So a dead member
@@ -57,7 +59,8 @@ const (
 	StatusPath  = "/conclave/host"    // whether a host belongs to a cluster: a start.Answer
 	MetricsPath = "/metrics"
 
-	TakeoverPath = "/conclave/takeover" // its part in a takeover from etcd: a takeover.Report
+	RestoreAccessPath = "/conclave/restore/access" // the users and revocations in its old data, during a restore
+	TakeoverPath      = "/conclave/takeover"       // its part in a takeover from etcd: a takeover.Report
 )
 
 // Headers in responses of the peer port.
@@ -181,15 +184,27 @@ type Reply struct {
 
 // Get requests a path at a peer URL.
 func (c *Client) Get(ctx context.Context, peerURL, path string) (Reply, error) {
-	return c.send(ctx, http.MethodGet, peerURL, path, nil)
+	return c.send(ctx, http.MethodGet, peerURL, path, nil, maxReplyBytes)
+}
+
+// Download requests a file of a known size.
+func (c *Client) Download(ctx context.Context, peerURL, path string, size int64) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
+	defer cancel()
+
+	reply, err := c.send(ctx, http.MethodGet, peerURL, path, nil, size)
+	if err == nil && reply.Code != http.StatusOK {
+		err = errors.New("it responds with " + reply.Status)
+	}
+	return reply.Body, err
 }
 
 // Post sends a body to a path at a URL.
 func (c *Client) Post(ctx context.Context, baseURL, path, body string) (Reply, error) {
-	return c.send(ctx, http.MethodPost, baseURL, path, strings.NewReader(body))
+	return c.send(ctx, http.MethodPost, baseURL, path, strings.NewReader(body), maxReplyBytes)
 }
 
-func (c *Client) send(ctx context.Context, method, peerURL, path string, content io.Reader) (Reply, error) {
+func (c *Client) send(ctx context.Context, method, peerURL, path string, content io.Reader, limit int64) (Reply, error) {
 	if c.onlyTLS {
 		peerURL = config.SecureURL(peerURL)
 	}
@@ -211,7 +226,7 @@ func (c *Client) send(ctx context.Context, method, peerURL, path string, content
 	}
 	defer resp.Body.Close() //nolint:errcheck // read to its end below, or given up
 
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxReplyBytes))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, limit))
 	return Reply{Code: resp.StatusCode, Status: resp.Status, Header: resp.Header, TLS: resp.TLS, Body: body}, err
 }
 

@@ -149,7 +149,7 @@ func (c *Client) query(ctx context.Context, p *start.Peer, req Request) (Reply, 
 	if err != nil {
 		return Reply{}, err
 	}
-	reply, err := c.send(ctx, http.MethodPost, p.URL, StatusPath, bytes.NewReader(body))
+	reply, err := c.send(ctx, http.MethodPost, p.URL, StatusPath, bytes.NewReader(body), maxReplyBytes)
 	if err != nil {
 		return reply, err
 	}

@@ -8,10 +8,13 @@ import (
 	"os"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/backup/branch"
 	"github.com/conclave-kv/conclave/backup/restore"
 	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/internal/storage/timeline"
 	"github.com/conclave-kv/conclave/pki/validity"
 )
@@ -19,7 +22,7 @@ import (
 // BackupRequest turns the restore settings into a request for backups.
 func (h *Host) BackupRequest(ctx context.Context) (r restore.Request, err error) {
 	c := h.Config
-	r = restore.Request{Margin: restore.Margin, File: config.RestoreFile(c), KeyFile: c.RestoreKeyFile, KeepCAs: h.keepCAs}
+	r = restore.Request{Margin: restore.Margin, File: config.RestoreFile(c), KeyFile: c.RestoreKeyFile, ExactAccess: c.RestoreExactAccess, KeepCAs: h.keepCAs}
 	r.Request = branch.Request{
 		Selector: c.RestoreIncarnation, To: c.RestoreTo, Copy: c.RestoreCopy, Manual: h.Request.Waits(), Former: h.formerCluster(),
 	}
@@ -102,7 +105,8 @@ func (h *Host) keepCAs(built restore.Result) (bool, error) {
 	}
 	if err := h.checkSecretDecrypts(built.Trust); err != nil {
 		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s.\n"+
-			"That is the end of the backup, whatever time you restore: it needs the new secret of a rotation before then, and the old secret of a later one.\n"+
+			"That is the newest state that this host knows, whatever time you restore: it needs the new secret of a rotation before then, and the old secret of a later one.\n"+
+			"If another host's data has that later rotation, copy its before-reset directory into this host's data directory, and keep the new secret.\n"+
 			"If you have a recovery key or a host key instead, use conclave snapshot restore --keep-cas: see docs/recovery.md.\n"+
 			"Only if you have none of these, or if that secret has leaked or a host was evicted after the backup, %s",
 			err, built.KnownUntil(time.UTC), newSecret+replace)
@@ -114,10 +118,16 @@ func (h *Host) keepCAs(built restore.Result) (bool, error) {
 	return true, nil
 }
 
-// PreviewRestore builds the state that the settings would restore, in a file at path. It contacts no other host, and
-// changes neither the data directory nor the store. If only the choice of CAs is missing, it returns both the
-// result and an error.
-func (h *Host) PreviewRestore(ctx context.Context, path string) (*restore.Result, error) {
+// A Restore is a state from backups, and what this host's old data knows beyond them.
+type Restore struct {
+	restore.Result
+	Survey datadir.Survey
+}
+
+// PreviewRestore builds the state that the settings would restore, in a file at path, with only this host's old data.
+// It contacts no other host, and changes neither the data directory nor the store. If only the choice of CAs is missing,
+// it returns both the result and an error.
+func (h *Host) PreviewRestore(ctx context.Context, path string) (*Restore, error) {
 	if err := h.CheckSecretDates(); err != nil { // the hosts could not connect to each other
 		return nil, err
 	}
@@ -131,21 +141,43 @@ func (h *Host) PreviewRestore(ctx context.Context, path string) (*restore.Result
 		return nil, err
 	}
 
-	built, err := plan.Build(ctx, path)
-	if err != nil && built.Trust == nil {
+	built, err := plan.Replay(ctx, path)
+	if err != nil {
 		return nil, h.WithKeyHint(err)
+	}
+	survey := configuredDir(h.Config).Survey(&built, h.Now(), zerolog.Nop())
+
+	accessFile := path + ".access"
+	if err := os.WriteFile(accessFile, survey.AccessFile, 0o600); err != nil {
+		return nil, err
+	}
+	err = built.Complete(survey.OldData, accessFile)
+	if err != nil && built.Trust == nil {
+		return nil, err
 	}
 	if err != nil {
 		built.Trust = nil
 	}
-	return &built, err
+	return &Restore{built, survey}, err
 }
 
 // DescribeRestore returns what a restore logs, and its preview prints.
-func (h *Host) DescribeRestore(built restore.Result) (facts, warnings []string) {
-	facts, warnings = built.Describe(time.Local)
-	if warning := validity.ClientWarning(built.Trust, h.Now()); built.KeptCAs && warning != "" {
+func (h *Host) DescribeRestore(r Restore) (facts, warnings []string) {
+	facts, warnings = r.Describe(time.Local)
+	if warning := validity.ClientWarning(r.Trust, h.Now()); r.KeptCAs && warning != "" {
 		warnings = append(warnings, warning)
 	}
-	return facts, warnings
+
+	if r.OldAccess.Exists() {
+		source := "another host"
+		if r.OldAccess == r.Survey.Access {
+			source = r.Survey.Source
+		}
+		facts = append(facts, fmt.Sprintf("Access that was removed after the backup stays removed, as the data in %s records it up to revision %d",
+			source, r.OldAccess.Revision))
+	}
+	if len(r.RevokedLater) > 0 {
+		facts = append(facts, "To undo those changes too, as after a mistake or a break-in, pass --restore-exact-access on all hosts")
+	}
+	return append(facts, r.Survey.Ignored...), append(warnings, r.Survey.Unreadable...)
 }

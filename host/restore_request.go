@@ -56,6 +56,7 @@ func ApplyRequest(c config.Config, r *datadir.RestoreRequest) config.Config {
 		c.RestoreCAs = r.CAs
 		c.RestoreIncarnation = r.Incarnation
 		c.RestoreCopy = r.Copy
+		c.RestoreExactAccess = r.ExactAccess
 		c.RestoreKeyFile = r.KeyFile
 	}
 	return c

@@ -110,6 +110,18 @@ func (r Record) Child(cause Cause, cluster uint64, fork Mark, first int64) Recor
 	return child
 }
 
+// DescentFrom reports whether r has inherited the state of an ancestor, and up to which position.
+func (r Record) DescentFrom(ancestor string) (fork Mark, descends bool) {
+	if r.Parent == ancestor {
+		return r.Fork, true
+	}
+
+	// Supersedes also has branches that r never had, whose revisions its parent has not passed. And after a restore
+	// to a time, it has the end of a branch instead of the fork.
+	end, superseded := r.Supersedes[ancestor]
+	return end, superseded && end.Revision <= r.Fork.Revision && len(r.Targets) == 0
+}
+
 func (r *Record) supersede(id string, end Mark) {
 	if r.Supersedes == nil {
 		r.Supersedes = map[string]Mark{}

@@ -37,8 +37,9 @@ func (o Offer) Older(other Offer) bool {
 
 // Status is a host's answer to the others.
 type Status struct {
-	// Host is its name in messages. The receiver sets it.
+	// Host is its name in messages, and URL is where it has responded. The receiver sets them.
 	Host  string `json:"-"`
+	URL   string `json:"-"`
 	Phase Phase  `json:"phase"`
 	// Settings describes the flags that must be the same on all hosts.
 	Settings string `json:"settings,omitempty"`
@@ -47,10 +48,33 @@ type Status struct {
 	// Relative means that Time counts back from the host's start. Hosts with equal Settings agree on that.
 	Relative bool  `json:"-"`
 	Offer    Offer `json:"offer"`
-	// State is a hash of the state that it has built for its offer, empty until then.
+	// Own is what the host's old data adds to its offer. It is nil until the host has compared both.
+	Own *OldData `json:"own,omitempty"`
+	// Used is what the host has taken from the old data of all hosts.
+	Used OldData `json:"used,omitzero"`
+	// State is a hash of the state that it has built from its offer and Used, empty until then.
 	State string `json:"state,omitempty"`
 	// Reason explains Absent, Other and Failed.
 	Reason string `json:"reason,omitempty"`
+}
+
+// Serves returns the access that other hosts can fetch from this one.
+func (s Status) Serves() Access {
+	switch {
+	case s.State != "":
+		return s.Used.Access
+	case s.Own != nil:
+		return s.Own.Access
+	}
+	return Access{}
+}
+
+// WithoutState returns s as it was before the host has replayed its offer.
+func (s Status) WithoutState() Status {
+	s.Own = nil
+	s.Used = OldData{}
+	s.State = ""
+	return s
 }
 
 // Action is the next step of an empty host.
@@ -64,7 +88,8 @@ const (
 	Refuse               // take the phase Failed, so that the others learn why before this host exits
 	Retime               // take Decision.Time as the target, and drop the offer and the state
 	List                 // list the store, and replace the offer unless the new one is older
-	Build                // build the state of the offer, beside the data directory
+	Replay               // drop the state, replay the offer beside the data directory, and set Status.Own
+	Build                // build the state from that replay and Decision.Old
 	Commit               // make that state the data directory
 )
 
@@ -73,6 +98,7 @@ type Decision struct {
 	Action Action
 	Reason string // for Wait, Join, Fail and Refuse, and for List if the offers differ
 	Time   int64
+	Old    OldData
 }
 
 // Decide returns the next action of an empty host. peers are all other planned hosts, which the
@@ -103,7 +129,7 @@ func Decide(self Status, peers []Status, majority bool) Decision {
 		return Decision{Reason: reason}
 	}
 
-	// The hosts agree in three stages: on the target time, on the backups, and on the state that they build from them.
+	// The hosts agree in stages: on the target time, on the backups, on their old data, and on the state that they build.
 	if p, ok := find(present, func(p Status) bool { return p.Time != 0 && p.Time != self.Time }); ok && self.Time != 0 && !self.Relative {
 		return Decision{Action: Refuse, Reason: timeConflict(self, p)}
 	}
@@ -128,16 +154,50 @@ func Decide(self Status, peers []Status, majority bool) Decision {
 		return Decision{Reason: p.Host + " is listing the backups"}
 	}
 
-	if self.State == "" {
-		return Decision{Action: Build}
+	return decideState(self, present)
+}
+
+// decideState is Decide for hosts that have the same offer.
+func decideState(self Status, present []Status) Decision {
+	if self.Own == nil {
+		return Decision{Action: Replay}
 	}
-	if p, ok := find(present, func(p Status) bool { return p.State == "" }); ok {
+	if p, ok := find(present, func(p Status) bool { return p.Own == nil && p.State == "" }); ok {
+		return Decision{Reason: p.Host + " is still restoring"}
+	}
+
+	old := commonOldData(self, present)
+	if self.State == "" {
+		return Decision{Action: Build, Old: old}
+	}
+	if self.Used != old { // a host with later data has come
+		return Decision{Action: Replay}
+	}
+
+	rebuilds := func(p Status) bool { return p.Phase == Empty && p.Own != nil && p.Used != old }
+	if p, ok := find(present, func(p Status) bool { return p.State == "" || rebuilds(p) }); ok {
 		return Decision{Reason: p.Host + " is still restoring"}
 	}
 	if p, ok := find(present, func(p Status) bool { return p.State != self.State }); ok {
 		return Decision{Action: Fail, Reason: fmt.Sprintf("%s restored a different state from the same backups (%s, and %s here); use the same version of conclave, the same keys and the same store on all hosts", p.Host, p.State, self.State)}
 	}
 	return Decision{Action: Commit}
+}
+
+// commonOldData returns what all hosts take from their old data. The choice of a host that has restored is final.
+// What a host has used stays known, even if the host that had it is gone.
+func commonOldData(self Status, present []Status) OldData {
+	if p, ok := find(present, func(p Status) bool { return p.Phase == Restored }); ok {
+		return p.Used
+	}
+
+	old := self.Own.with(self.Used)
+	for _, p := range present {
+		if p.Own != nil {
+			old = old.with(*p.Own).with(p.Used)
+		}
+	}
+	return old
 }
 
 func find(hosts []Status, match func(Status) bool) (Status, bool) {

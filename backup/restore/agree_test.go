@@ -16,7 +16,13 @@ func TestDecide(t *testing.T) {
 	newer := Offer{Text: "newer", Revision: 9}
 	empty := Status{Phase: Empty}
 	absent := Status{Phase: Absent}
-	with := func(phase Phase, o Offer, state string) Status { return Status{Phase: phase, Offer: o, State: state} }
+	with := func(phase Phase, o Offer, state string) Status {
+		s := Status{Phase: phase, Offer: o, State: state}
+		if state != "" {
+			s.Own = new(OldData)
+		}
+		return s
+	}
 	at := func(t int64) Status { return Status{Host: fmt.Sprint("m", t), Phase: Empty, Time: t} }
 	built := with(Empty, newer, "s")
 
@@ -56,7 +62,7 @@ func TestDecide(t *testing.T) {
 		"own listing is stale":        {with(Empty, older, ""), []Status{built}, false, List, "user must be able to read them"},
 		"stale, peer restored":        {with(Empty, older, ""), []Status{with(Restored, newer, "s")}, false, List, ""},
 		"peer restored older backups": {built, []Status{with(Restored, older, "r")}, false, Fail, "already restored"},
-		"same offer":                  {with(Empty, newer, ""), []Status{built}, false, Build, ""},
+		"same offer":                  {with(Empty, newer, ""), []Status{built}, false, Replay, ""},
 		"peer is building":            {built, []Status{with(Empty, newer, "")}, false, Wait, "still restoring"},
 		"different states":            {built, []Status{with(Empty, newer, "t")}, false, Fail, "different state"},
 		"all built":                   {built, []Status{built, with(Restored, newer, "s")}, false, Commit, ""},
@@ -67,11 +73,48 @@ func TestDecide(t *testing.T) {
 	}
 }
 
+func TestDecide_oldData(t *testing.T) {
+	none := OldData{}
+	lagging := OldData{Revision: 7, Access: Access{Revision: 7, Index: 20, SHA256: "b"}}
+	current := OldData{Revision: 7, Access: Access{Revision: 7, Index: 21, SHA256: "a"}}
+	successor := OldData{Revision: 6, Access: Access{Successor: true, Revision: 6, Index: 3, SHA256: "c"}}
+	foreign := OldData{Revision: 900}
+
+	listed := Status{Phase: Empty, Offer: Offer{Text: "offer"}}
+	replayed := func(own OldData) Status { return Status{Phase: Empty, Offer: listed.Offer, Own: &own} }
+	built := func(phase Phase, own, used OldData) Status {
+		return Status{Phase: phase, Offer: listed.Offer, Own: &own, Used: used, State: fmt.Sprint(used)}
+	}
+
+	for name, c := range map[string]struct {
+		self  Status
+		peers []Status
+		want  Action
+		old   OldData
+	}{
+		"peer has not compared": {replayed(none), []Status{listed}, Wait, none},
+		"newest of three":       {replayed(lagging), []Status{replayed(none), replayed(current)}, Build, current},
+		"successor":             {replayed(current), []Status{replayed(successor)}, Build, OldData{Revision: 7, Access: successor.Access}},
+		"another cluster":       {replayed(foreign), []Status{replayed(lagging)}, Build, OldData{Revision: 900, Access: lagging.Access}},
+		"peer has restored":     {replayed(foreign), []Status{built(Restored, none, current)}, Build, current},
+		"source is gone":        {replayed(none), []Status{built(Empty, lagging, current), {Phase: Absent}}, Build, current},
+		"built, source is gone": {built(Empty, none, current), []Status{built(Empty, lagging, current), {Phase: Absent}}, Commit, none},
+		"later data has come":   {built(Empty, lagging, lagging), []Status{replayed(current)}, Replay, none},
+		"peer must build again": {built(Empty, current, current), []Status{built(Empty, lagging, lagging)}, Wait, none},
+		"peer ignores old data": {built(Empty, current, current), []Status{{Phase: Empty, Offer: listed.Offer, State: "s"}}, Fail, none},
+	} {
+		if got := Decide(c.self, c.peers, true); got.Action != c.want || got.Old != c.old {
+			t.Errorf("%s: got %+v, want action %d with %+v", name, got, c.want, c.old)
+		}
+	}
+}
+
 // simHost is a host of the simulation.
 type simHost struct {
 	running, partitioned bool
 	disk                 *Status // the restored directory, nil if it is empty
 	cluster              int     // the cluster that the directory has run in, 0 for none
+	old                  OldData // what it has set aside
 	self                 Status
 	responses            []Status // of the round in progress; hosts are asked one at a time
 }
@@ -141,9 +184,9 @@ func (s *simulation) act(h *simHost, next Decision) {
 	case Join, Fail: // joining needs the cluster's consent, and changes nothing that is checked here
 		h.running = false
 	case Retime:
+		h.self = h.self.WithoutState()
 		h.self.Time = next.Time
 		h.self.Offer = Offer{}
-		h.self.State = ""
 	case List:
 		// A current listing ends at revision 1000n+9. A stale one may end up to two revisions earlier.
 		revision := int64(1000*s.newest + 9)
@@ -158,12 +201,20 @@ func (s *simulation) act(h *simHost, next Decision) {
 			revision -= s.rng.Int64N(3)
 		}
 		if o := (Offer{Text: fmt.Sprint(revision, "@", h.self.Time), Revision: revision}); o != h.self.Offer && !o.Older(h.self.Offer) {
+			h.self = h.self.WithoutState()
 			h.self.Offer = o
-			h.self.State = ""
 		}
+	case Replay:
+		h.self = h.self.WithoutState()
+		h.self.Own = new(h.old)
 	case Build:
-		h.self.State = h.self.Offer.Text
+		h.self.Used = next.Old
+		h.self.State = fmt.Sprint(h.self.Offer.Text, next.Old)
 	case Commit:
+		if s.incarnationFlag == 0 && s.count(func(o *simHost) bool { return h.self.Used.with(o.old) != h.self.Used }) > 0 {
+			s.Fatal("a host has committed a state without the newest old data")
+		}
+
 		h.disk = new(h.self)
 		h.disk.Phase = Restored
 		if s.incarnationFlag == 0 && !s.diskLost && s.count(func(o *simHost) bool { return o.disk != nil && o.disk.State != h.disk.State }) > 0 {
@@ -222,7 +273,9 @@ func TestDecide_simulation(t *testing.T) {
 			s := &simulation{T: t, rng: rand.New(rand.NewPCG(seed, 0)), incarnationFlag: int(seed % 2), newest: 1, faults: true}
 			// Use two to five hosts. Each still has the data of cluster 1 with a probability of 1/3.
 			for range 2 + seed/2%4 {
-				s.hosts = append(s.hosts, &simHost{cluster: s.rng.IntN(3) / 2})
+				index := s.rng.Uint64N(3)
+				old := OldData{Revision: s.rng.Int64N(3), Access: Access{Index: index, SHA256: strings.Repeat("a", int(index))}}
+				s.hosts = append(s.hosts, &simHost{cluster: s.rng.IntN(3) / 2, old: old})
 			}
 			s.run(s.rng.IntN(3000))
 

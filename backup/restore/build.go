@@ -17,6 +17,8 @@ import (
 // Result describes a state that Build has created.
 type Result struct {
 	Plan
+	// Path is the file with the state.
+	Path string
 	// Base is the snapshot that was used. Skipped has the errors of better ones that were unusable.
 	Base    backup.Name
 	Skipped []error
@@ -29,41 +31,66 @@ type Result struct {
 	LostValues string
 	// Revoked describes the changes after At that stay in effect.
 	Revoked []string
+	// OldAccess is the source of the changes after End, if there is one. RevokedLater describes them.
+	OldAccess    Access
+	RevokedLater []string
 	// Trust has the built-in CAs, nil if there are none. KeptCAs is the result of Request.KeepCAs.
 	Trust   *conclavepb.Trust
 	KeptCAs bool
 	// Bump is the amount by which the importer must raise the revision.
 	Bump uint64
+
+	// newest is the access at End, if it has been read. beside is as for fsm.KeepSuccessorRevocations.
+	newest *fsm.Access
+	beside bool
 }
 
-// Build writes the state at the target to path, as a snapshot without a checksum. If the target
-// is not the newest state, or values were lost, it needs space for a second file. After an error, the caller removes path.
+// Build is Replay and Complete, for a restore that takes nothing from old data.
 func (p Plan) Build(ctx context.Context, path string) (r Result, err error) {
-	if p.file != nil {
-		r, err = p.copyFile(ctx, path)
-	} else {
-		r, err = p.replay(ctx, path)
-	}
-	if err != nil {
+	if r, err = p.Replay(ctx, path); err != nil {
 		return r, err
 	}
-
-	if p.Margin > 0 {
-		r.Bump = uint64(max(p.Choice.Newest-r.At.Revision, 0)+p.skippedRevisions) + p.Margin
-	}
-
-	ledger, err := fsm.ReadLedger(path)
-	if err != nil {
-		return r, err
-	}
-	if r.Trust = ledger.Trust(); r.Trust != nil {
-		r.KeptCAs, err = p.KeepCAs(r)
-	}
+	err = r.Complete(OldData{}, "")
 	return r, err
 }
 
-// replay writes the state at the target to path, from a snapshot and the segments after it.
-func (p Plan) replay(ctx context.Context, path string) (r Result, err error) {
+// Replay writes the state at the target to path, as a snapshot without a checksum. If the target
+// is not the newest state, or values were lost, it needs space for a second file. After an error, the caller removes path.
+func (p Plan) Replay(ctx context.Context, path string) (r Result, err error) {
+	if p.file != nil {
+		r, err = p.copyFile(ctx, path)
+	} else {
+		r, err = p.replayWindow(ctx, path)
+	}
+	r.Path = path
+	return r, err
+}
+
+// Complete applies what the hosts' old data knows to the result of Replay, and decides about the revision and the CAs.
+// accessFile is the file that old.Access identifies. If only the choice of CAs fails, it sets Trust.
+func (r *Result) Complete(old OldData, accessFile string) error {
+	if r.Margin > 0 {
+		highest := max(max(r.Choice.Newest, r.At.Revision)+r.skippedRevisions, old.Revision)
+		r.Bump = uint64(highest-r.At.Revision) + r.Margin
+	}
+	if old.Access.Exists() {
+		if err := r.keepOldAccess(old.Access, accessFile); err != nil {
+			return err
+		}
+	}
+
+	ledger, err := fsm.ReadLedger(r.Path)
+	if err != nil {
+		return err
+	}
+	if r.Trust = ledger.Trust(); r.Trust != nil {
+		r.KeptCAs, err = r.KeepCAs(*r)
+	}
+	return err
+}
+
+// replayWindow writes the state at the target to path, from a snapshot and the segments after it.
+func (p Plan) replayWindow(ctx context.Context, path string) (r Result, err error) {
 	c, err := Open(ctx, p.From, p.Window, p.target(), path)
 	if err != nil {
 		return r, p.explain(err)
@@ -84,12 +111,14 @@ func (p Plan) replay(ctx context.Context, path string) (r Result, err error) {
 		r.Unknown = "a segment is missing before " + last.Beyond.String()
 	}
 
-	if !p.Time.IsZero() {
-		if err := r.keepRevocations(ctx, path); err != nil {
-			return r, err
-		}
+	switch {
+	case p.Time.IsZero():
+	case p.ExactAccess:
+		r.Unknown = "--restore-exact-access ignores them"
+	default:
+		err = r.keepRevocations(ctx, path)
 	}
-	return r, nil
+	return r, err
 }
 
 // explain adds the last restorable point to the error of a window without a usable snapshot.
@@ -136,6 +165,9 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 	for _, change := range r.Revoked {
 		fact("Changed after the target: %s", change)
 	}
+	for _, change := range r.RevokedLater {
+		fact("Changed after the backup: %s", change)
+	}
 	switch {
 	case r.KeptCAs:
 		fact("The CAs are kept, so client certificates stay valid unless they were revoked by %s", r.KnownUntil(zone))
@@ -152,8 +184,11 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 	if r.Copy && r.KeptCAs {
 		warnings = append(warnings, "the copy has the CAs of the original, so the certificates that it issues are valid there too")
 	}
-	if r.Unknown != "" {
-		warnings = append(warnings, fmt.Sprintf("revocations and changes to users after %s are unknown, because %s; repeat them after the start", r.KnownUntil(zone), r.Unknown))
+	switch {
+	case r.ExactAccess:
+		warnings = append(warnings, fmt.Sprintf("--restore-exact-access undoes all revocations and changes to users after %s; repeat those that you need after the start", r.KnownUntil(zone)))
+	case r.Unknown != "" && !r.OldAccess.Exists():
+		warnings = append(warnings, fmt.Sprintf("revocations and changes to users after %s are unknown, because %s; unless another host has later data, repeat them after the start", r.KnownUntil(zone), r.Unknown))
 	}
 	for _, lost := range r.Choice.Abandoned {
 		warnings = append(warnings, "the writes, revocations and evictions of another incarnation are lost; if it evicted a host or replaced the cluster secret, restore with new CAs and a new secret: "+lost)
@@ -164,6 +199,9 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 // KnownUntil names the moment up to which the state has all revocations. For a file it gives no time,
 // because the date of a copy can be much later than its content.
 func (r Result) KnownUntil(zone *time.Location) string {
+	if r.OldAccess.Exists() {
+		return fmt.Sprintf("the end of the old data (revision %d)", r.OldAccess.Revision)
+	}
 	if r.file != nil {
 		return fmt.Sprintf("the time of the snapshot (revision %d)", r.End.Revision)
 	}
@@ -180,7 +218,7 @@ func (r Result) describeWindow(zone *time.Location) (facts []string) {
 	}
 
 	end := r.Window.Last
-	if r.Unknown != "" && r.End.Revision < end.Revision { // the listing does not show damage
+	if r.Unknown != "" && !r.ExactAccess && r.End.Revision < end.Revision { // the listing does not show damage
 		end = r.End
 	}
 	fact("Restorable window: %s to %s", point(r.Window.First), point(end))

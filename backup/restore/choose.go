@@ -26,6 +26,8 @@ type Request struct {
 	BadTime error
 	// Margin is usually the constant. With 0, the revision is not raised.
 	Margin uint64
+	// ExactAccess restores the users and the ledger of the target, without any later removal of access.
+	ExactAccess bool
 	// KeepCAs decides whether the built-in CAs are kept. It is only called if there are any.
 	KeepCAs func(Result) (bool, error)
 }

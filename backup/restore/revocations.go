@@ -16,18 +16,17 @@ import (
 func (r *Result) keepRevocations(ctx context.Context, path string) error {
 	// If the newest cluster came from before the target, it may lack users only because it never had them.
 	fork := r.Choice.ForkFrom(r.Source).Time
-	beside := r.Source != r.Choice.Head && !fork.IsZero() && fork.Unix() < r.At.Time.Unix()
-	if beside {
-		if err := r.keepFrom(ctx, path, r.Source, beside); err != nil {
+	r.beside = r.Source != r.Choice.Head && !fork.IsZero() && fork.Unix() < r.At.Time.Unix()
+	if r.beside {
+		if err := r.keepFrom(ctx, path, r.Source); err != nil {
 			return err
 		}
 	}
-	return r.keepFrom(ctx, path, r.Choice.Head, beside)
+	return r.keepFrom(ctx, path, r.Choice.Head)
 }
 
-// keepFrom builds the newest state of a branch that can be read, and applies its revocations. beside is as
-// for fsm.KeepSuccessorRevocations.
-func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, beside bool) (err error) {
+// keepFrom builds the newest state of a branch that can be read, and applies its revocations.
+func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch) (err error) {
 	newestPath := path + ".newest"
 	successor := b != r.Source
 	defer func() { err = errors.Join(err, durable.Remove(newestPath)) }()
@@ -55,13 +54,17 @@ func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, be
 		if c == nil {
 			continue
 		}
-		if newer := cmp.Or(cmp.Compare(c.At.Revision, r.At.Revision), cmp.Compare(c.At.Index, r.At.Index)) > 0; !newer && !successor && !beside {
+		if newer := cmp.Or(cmp.Compare(c.At.Revision, r.At.Revision), cmp.Compare(c.At.Index, r.At.Index)) > 0; !newer && !successor && !r.beside {
 			return nil
+		}
+
+		if r.newest, err = fsm.ReadAccess(newestPath); err != nil {
+			return err
 		}
 
 		var changes []string
 		if successor {
-			changes, err = fsm.KeepSuccessorRevocations(path, newestPath, beside)
+			changes, err = fsm.KeepSuccessorRevocations(path, newestPath, r.beside)
 		} else {
 			changes, err = fsm.KeepRevocations(path, newestPath)
 		}

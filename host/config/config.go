@@ -328,6 +328,8 @@ type Config struct {
 	RestoreTo, RestoreIncarnation, RestoreKeyFile, RestoreCAs string
 	// RestoreCopy declares that the restored cluster runs beside the original, and never succeeds it.
 	RestoreCopy bool
+	// RestoreExactAccess restores the users and revocations of the backup, although later data has removed some of that access.
+	RestoreExactAccess bool
 	// RestoreDryRun makes the command line call daemon.PreviewRestore instead of running a member.
 	RestoreDryRun bool
 }

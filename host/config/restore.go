@@ -25,7 +25,7 @@ const (
 func (c Config) validateRestore() error {
 	for _, f := range []flagUse{
 		{"to", c.RestoreTo != ""}, {"incarnation", c.RestoreIncarnation != ""}, {"key-file", c.RestoreKeyFile != ""}, {"cas", c.RestoreCAs != ""}, {"dry-run", c.RestoreDryRun},
-		{"copy", c.RestoreCopy},
+		{"copy", c.RestoreCopy}, {"exact-access", c.RestoreExactAccess},
 	} {
 		if f.set && c.RestoreFrom == "" {
 			return fmt.Errorf("--restore-%s requires --restore-from: set it to the location of the backups", f.name)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -185,11 +186,15 @@ func (d *Dir) finishReset(r pendingReset) error {
 }
 
 // lastReset returns the number of the latest reset that has left files in dir, or 0.
-func lastReset(dir string) (last int) {
+func lastReset(dir string) int { return lastResetBelow(dir, math.MaxInt) }
+
+// lastResetBelow is lastReset for the resets before a given one.
+func lastResetBelow(dir string, limit int) (last int) {
 	entries, _ := os.ReadDir(dir) // a missing directory has none
 	for _, e := range entries {
-		if suffix, ok := strings.CutPrefix(e.Name(), asidePrefix); ok {
-			n, _ := strconv.Atoi(suffix) // 0 for a directory that an operator has renamed
+		suffix, isReset := strings.CutPrefix(e.Name(), asidePrefix)
+		n, _ := strconv.Atoi(suffix) // 0 for a directory that an operator has renamed
+		if isReset && n < limit {
 			last = max(last, n)
 		}
 	}

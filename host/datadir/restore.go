@@ -96,7 +96,7 @@ func Restore(cfg RestoreConfig) (r Restored, err error) {
 		return r, err
 	}
 
-	if r, err = dir.stage(context.Background(), cfg, id); err == nil {
+	if r, err = dir.stageSource(cfg, id); err == nil {
 		err = cfg.checkDates(r.CAs.trust)
 	}
 	if err == nil {
@@ -168,15 +168,25 @@ func (d *Dir) checkEmpty() error {
 	return d.abortRestore()
 }
 
-// stage creates all files in a staging directory.
-func (d *Dir) stage(ctx context.Context, cfg RestoreConfig, id Identity) (r Restored, err error) {
+// stageSource stages a member from the snapshot or the backups in cfg. Each host does that alone, so the state must not
+// depend on its old data.
+func (d *Dir) stageSource(cfg RestoreConfig, id Identity) (Restored, error) {
+	if cfg.Backup == nil {
+		return d.stage(cfg, id, nil)
+	}
+
+	built, err := d.replay(context.Background(), *cfg.Backup)
+	if err != nil {
+		return Restored{}, err
+	}
+	return d.stageReplayed(cfg, id, built, restore.OldData{}, nil)
+}
+
+// stage creates all files in a staging directory. built describes cfg.Snapshot if that came from backups.
+func (d *Dir) stage(cfg RestoreConfig, id Identity, built *restore.Result) (r Restored, err error) {
 	r.ClusterID = id.ClusterID
 	r.MemberID = id.MemberID
-	if cfg.Backup != nil {
-		if r.Backup, err = d.build(ctx, &cfg, &id); err != nil {
-			return r, err
-		}
-	}
+	r.Backup = built
 
 	var prepare func(string) error
 	if !cfg.NewCAs {

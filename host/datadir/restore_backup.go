@@ -54,47 +54,64 @@ func originOf(cause branch.Cause, cluster uint64, imported fsm.Imported, bump ui
 	return new(parent.Child(cause, cluster, fork, imported.Revision))
 }
 
-// build creates the staged state file from cfg.Backup, and changes cfg and id to import it.
-func (d *Dir) build(ctx context.Context, cfg *RestoreConfig, id *Identity) (*restore.Result, error) {
+// replay creates the staged state file from backups.
+func (d *Dir) replay(ctx context.Context, plan restore.Plan) (*restore.Result, error) {
 	state := d.restoreSwap().staged().StatePath()
 	if err := durable.MkdirAll(filepath.Dir(state), 0o700); err != nil {
 		return nil, err
 	}
-	built, err := cfg.Backup.Build(ctx, state)
-	if err != nil {
-		return nil, err
+	built, err := plan.Replay(ctx, state)
+	return &built, err
+}
+
+// stageReplayed stages a member from the result of replay. access is the content of the file that old.Access identifies.
+func (d *Dir) stageReplayed(cfg RestoreConfig, id Identity, built *restore.Result, old restore.OldData, access []byte) (Restored, error) {
+	staged := d.restoreSwap().staged()
+	if old.Access.Exists() {
+		if err := durable.WriteFile(staged.restoredAccessPath(), access, 0o600); err != nil {
+			return Restored{}, err
+		}
+	}
+	if err := built.Complete(old, staged.restoredAccessPath()); err != nil {
+		return Restored{}, err
 	}
 
-	cfg.Snapshot = state
+	cfg.Snapshot = staged.StatePath()
 	cfg.Bump = built.Bump
 	cfg.NewCAs = built.Trust != nil && !built.KeptCAs
 	if id.Restore == nil {
 		id.Restore = new(Restoration)
 	}
-	return &built, nil
+	return d.stage(cfg, id, built)
 }
 
-// Stage builds a member from backups in a locked directory without one. It has no effect on the
-// directory until CommitStaged. The caller calls AbortStaged otherwise, also after an error.
-func (d *Dir) Stage(ctx context.Context, plan restore.Plan, id Identity, log zerolog.Logger) (Restored, error) {
+// Replay begins to build a member from backups in a locked directory without one, and Stage completes it. Neither has
+// an effect on the directory until CommitStaged. The caller calls AbortStaged otherwise, also after an error.
+func (d *Dir) Replay(ctx context.Context, plan restore.Plan) (*restore.Result, error) {
 	if err := d.AbortStaged(); err != nil {
-		return Restored{}, err
+		return nil, err
 	}
 
 	if exists(d.PKIPath()) { // AbortStaged would delete it
-		return Restored{}, fmt.Errorf("--data-dir %q is not empty: it contains pki; set it aside with `conclave reset`", d.Path)
+		return nil, fmt.Errorf("--data-dir %q is not empty: it contains pki; set it aside with `conclave reset`", d.Path)
 	}
 	entries, err := os.ReadDir(d.WAL)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return Restored{}, err
+		return nil, err
 	}
 	for _, e := range entries {
 		if mayBeLog(e) && !strings.HasPrefix(e.Name(), ".") {
-			return Restored{}, fmt.Errorf("--wal-dir %q is not empty: it contains %s, and may have writes that the backups lack; set the log aside with `conclave reset`, or use another directory", d.WAL, e.Name())
+			return nil, fmt.Errorf("--wal-dir %q is not empty: it contains %s, and may have writes that the backups lack; set the log aside with `conclave reset`, or use another directory", d.WAL, e.Name())
 		}
 	}
 
-	r, err := d.stage(ctx, RestoreConfig{Backup: &plan, Log: log}, id)
+	built, err := d.replay(ctx, plan)
+	return built, durable.Explain(err, d.Path)
+}
+
+// Stage completes the result of Replay with the hosts' old data. access is the content of the file that old.Access identifies.
+func (d *Dir) Stage(built *restore.Result, old restore.OldData, access []byte, id Identity, log zerolog.Logger) (Restored, error) {
+	r, err := d.stageReplayed(RestoreConfig{Log: log}, id, built, old, access)
 	return r, durable.Explain(err, d.Path)
 }
 

@@ -25,12 +25,13 @@ const (
 // A RestoreRequest makes the next start restore a backup together with the other hosts. It acts only once: it is void
 // as soon as the directory has a member that has started.
 type RestoreRequest struct {
-	// These replace --restore-from, --restore-to, --restore-cas, --restore-incarnation and --restore-copy.
+	// These replace --restore-from, --restore-to, --restore-cas, --restore-incarnation, --restore-copy and --restore-exact-access.
 	Source      string `json:"source"`
 	To          string `json:"to,omitempty"`
 	CAs         string `json:"cas,omitempty"`
 	Incarnation string `json:"incarnation,omitempty"`
 	Copy        bool   `json:"copy,omitempty"`
+	ExactAccess bool   `json:"exact_access,omitempty"`
 	// KeyFile replaces --restore-key-file. In a stored request, it is the request's copy of the key.
 	KeyFile string `json:"-"`
 

@@ -45,21 +45,28 @@ func LogAhead(path string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
+	if ahead, err := d.logAhead(id); !ahead {
+		return nil, err
+	}
+	return d, nil
+}
+
+// logAhead reports whether the log has entries that the state file lacks.
+func (d *Dir) logAhead(id Identity) (bool, error) {
 	if id.WALDir != "" && !d.HasLog() { // this may be a copy, and that log may have grown since
-		return nil, fmt.Errorf("the member ran with --wal-dir %s: in a copy of the data directory, put a copy of that log at member/wal", id.WALDir)
+		return false, fmt.Errorf("the member ran with --wal-dir %s: in a copy of the data directory, put a copy of that log at member/wal", id.WALDir)
 	}
 
 	r, err := d.Inspect(id)
 	if err = cmp.Or(err, d.checkFiles(id)); err != nil {
-		return nil, err
+		return false, err
 	}
-	switch lastIndex := max(r.Log.LastIndex, r.Log.StartIndex); {
-	case lastIndex > r.StateIndex:
-		return d, nil
-	case lastIndex < r.StateIndex:
-		return nil, errors.New(strings.Join(r.Troubles, "; "))
+
+	lastIndex := max(r.Log.LastIndex, r.Log.StartIndex)
+	if lastIndex < r.StateIndex {
+		return false, errors.New(strings.Join(r.Troubles, "; "))
 	}
-	return nil, nil
+	return lastIndex > r.StateIndex, nil
 }
 
 // dirOfStateFile returns the directory that has a state file at path, or nil. Its member directory may have been renamed.

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/conclave-kv/conclave/backup/restore"
 	"github.com/conclave-kv/conclave/bootstrap/start"
 	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/host/access"
@@ -145,7 +144,7 @@ func (p *RestorePlan) prepare(ctx context.Context, h *host.Host, user access.Use
 }
 
 // preview builds the restored state at path, and describes it.
-func (p *RestorePlan) preview(ctx context.Context, h *host.Host, path string) (*restore.Result, error) {
+func (p *RestorePlan) preview(ctx context.Context, h *host.Host, path string) (*host.Restore, error) {
 	built, err := h.PreviewRestore(ctx, path)
 	if built == nil {
 		return nil, err

@@ -30,3 +30,19 @@ func LedgerFromMember(path, state, log string, logger zerolog.Logger) (err error
 	}
 	return fsm.ReplaceLedger(path, scratch, time.Now().Unix())
 }
+
+// A Position is the last log entry of a state, or 0 if that is unknown, and its revision.
+type Position struct {
+	Index    uint64
+	Revision int64
+}
+
+// BranchPosition returns the branch of a snapshot or of a state file that is not in use, and its position there.
+func BranchPosition(path string) (branch fsm.Branch, at Position, err error) {
+	snapshot, err := OpenSnapshotFile(path)
+	if err != nil {
+		return branch, at, err
+	}
+	branch, at.Index, at.Revision, err = snapshot.Position()
+	return branch, at, errors.Join(err, snapshot.Close())
+}

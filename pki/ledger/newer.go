@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"go.etcd.io/bbolt"
+	"google.golang.org/protobuf/proto"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
@@ -27,17 +28,17 @@ func Replace(tx, newer *bbolt.Tx, now int64) error {
 	if err != nil {
 		return err
 	}
-	if err := next.View().checkSuccessorOf(old.View(), now); err != nil {
+	if err := next.View().Succeeds(old.View(), now); err != nil {
 		return err
 	}
 
-	for _, name := range bucketsOf(tx) {
+	for _, name := range Buckets(tx) {
 		if err := digest.Drop(tx, name); err != nil {
 			return err
 		}
 	}
 
-	for _, name := range bucketsOf(newer) {
+	for _, name := range Buckets(newer) {
 		if err := digest.VerifyBucket(newer, name); err != nil {
 			return err
 		}
@@ -52,8 +53,8 @@ func Replace(tx, newer *bbolt.Tx, now int64) error {
 	return nil
 }
 
-// bucketsOf returns the names of the ledger's buckets in a state file.
-func bucketsOf(tx *bbolt.Tx) (names [][]byte) {
+// Buckets returns the names of the ledger's buckets in a state file.
+func Buckets(tx *bbolt.Tx) (names [][]byte) {
 	c := tx.Cursor()
 	for name, _ := c.Seek([]byte(bucketPrefix)); bytes.HasPrefix(name, []byte(bucketPrefix)); name, _ = c.Next() {
 		names = append(names, bytes.Clone(name))
@@ -61,8 +62,8 @@ func bucketsOf(tx *bbolt.Tx) (names [][]byte) {
 	return names
 }
 
-// checkSuccessorOf returns an error unless v is old, or a later state of it.
-func (v *View) checkSuccessorOf(old *View, now int64) error {
+// Succeeds returns an error unless v is old, or a later state of it.
+func (v *View) Succeeds(old *View, now int64) error {
 	oldCAs, newCAs := old.Generations(), v.Generations()
 	if len(newCAs) == 0 {
 		return errors.New("it has no CAs")
@@ -105,6 +106,40 @@ func (v *View) checkSuccessorOf(old *View, now int64) error {
 		}
 	}
 	return nil
+}
+
+// ChangesSince describes what v changes if it replaces old in a restore.
+func (v *View) ChangesSince(old *View) (changes []string) {
+	note := func(format string, args ...any) { changes = append(changes, fmt.Sprintf(format, args...)) }
+
+	revoked := 0
+	for _, r := range v.Revoked() {
+		if v.Status(r.GetSerial(), "") != old.Status(r.GetSerial(), "") {
+			revoked++
+		}
+	}
+	if revoked > 0 {
+		note("certificates that stay revoked: %d", revoked)
+	}
+
+	for _, r := range old.LoginRules() {
+		if v.LoginRule(r.GetName()) == nil {
+			note("login rule %q stays removed", r.GetName())
+		}
+	}
+	for _, r := range v.LoginRules() {
+		if !proto.Equal(r, old.LoginRule(r.GetName())) {
+			note("login rule %q is the newer one", r.GetName())
+		}
+	}
+
+	if len(v.Generations()) > len(old.Generations()) {
+		note("the CAs are the newer ones")
+	}
+	if v.trust.GetVault().GetNumber() > old.trust.GetVault().GetNumber() {
+		note("the cluster secret, the host keys and the recovery keys are the newer ones")
+	}
+	return changes
 }
 
 // AddRevoked revokes certificates in a state file that is being restored. It never weakens a revocation.

@@ -114,7 +114,7 @@ func Forget(tx *bbolt.Tx) ([]*pb.Issued, error) {
 		return i.GetMember() != 0 || l.View().Status(i.GetSerial(), "") != Valid
 	})
 
-	for _, name := range bucketsOf(tx) {
+	for _, name := range Buckets(tx) {
 		if err := digest.Drop(tx, name); err != nil {
 			return nil, err
 		}

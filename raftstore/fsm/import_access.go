@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"fmt"
 	"math"
 
 	"go.etcd.io/bbolt"
@@ -14,26 +13,45 @@ import (
 // cluster, and removes the access that users have lost there; see auth.Store.Restrict. It returns a
 // description of each change. Call it before Import.
 func KeepRevocations(path, later string) (changes []string, err error) {
-	return keepRevocations(path, later, false, false)
+	return keepRevocations(path, later, keeping{})
 }
 
 // KeepSuccessorRevocations is KeepRevocations for the state of a cluster that has replaced the
 // snapshot's, and may have other CAs. forked says that this cluster came from an earlier state than the
 // snapshot. The caller has then applied the newest state of the snapshot's own cluster first.
 func KeepSuccessorRevocations(path, later string, forked bool) (changes []string, err error) {
-	return keepRevocations(path, later, true, forked)
+	return keepRevocations(path, later, keeping{successor: true, forked: forked})
 }
 
-func keepRevocations(path, laterPath string, successor, forked bool) (changes []string, err error) {
+// KeepLaterRevocations is KeepSuccessorRevocations for a state that succeeds known, which is the newest access that the
+// snapshot already reflects.
+func KeepLaterRevocations(path, later string, known *Access, forked bool) (changes []string, err error) {
+	access, err := ReadAccess(later)
+	if err != nil {
+		return nil, err
+	}
+	return keepRevocations(path, later, keeping{successor: true, forked: forked, sameUsers: access.hasUsersOf(known)})
+}
+
+// keeping has the options of keepRevocations.
+type keeping struct {
+	successor, forked bool
+	// sameUsers leaves the users alone. Restricting them would raise their revision, which auth.View.AddsNothingTo
+	// takes for a change.
+	sameUsers bool
+}
+
+func keepRevocations(path, laterPath string, o keeping) (changes []string, err error) {
 	err = viewSnapshot(laterPath, func(laterTx *bbolt.Tx) error {
 		return editLedger(path, func(tx *bbolt.Tx) error {
-			if changes, err = restrictUsers(tx, laterTx, forked); err != nil {
-				return err
+			if !o.sameUsers {
+				if changes, err = restrictUsers(tx, laterTx, o.forked); err != nil {
+					return err
+				}
 			}
-			revoked, err := replaceLedger(tx, laterTx, successor)
-			if revoked > 0 {
-				changes = append(changes, fmt.Sprintf("certificates that stay revoked: %d", revoked))
-			}
+
+			ledgerChanges, err := replaceLedger(tx, laterTx, o.successor)
+			changes = append(changes, ledgerChanges...)
 			return err
 		})
 	})
@@ -60,27 +78,22 @@ func restrictUsers(tx, laterTx *bbolt.Tx, forked bool) (changes []string, err er
 	return changes, records.Write(tx, records)
 }
 
-// replaceLedger returns how many revocations it has added.
-func replaceLedger(tx, laterTx *bbolt.Tx, successor bool) (added int, err error) {
+// replaceLedger returns a description of each change.
+func replaceLedger(tx, laterTx *bbolt.Tx, successor bool) (changes []string, err error) {
 	old, err := ledger.Open(tx)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	later, err := ledger.Open(laterTx)
 	if err != nil || later.View().Trust() == nil {
-		return 0, err
+		return nil, err
 	}
-
-	for _, r := range later.View().Revoked() {
-		if later.View().Status(r.GetSerial(), "") != old.View().Status(r.GetSerial(), "") {
-			added++
-		}
-	}
+	changes = later.View().ChangesSince(old.View())
 
 	if successor {
 		if _, err := ledger.Forget(tx); err != nil {
-			return 0, err
+			return nil, err
 		}
 	}
-	return added, ledger.Replace(tx, laterTx, math.MaxInt64) // whatever the later one lacks has expired
+	return changes, ledger.Replace(tx, laterTx, math.MaxInt64) // whatever the later one lacks has expired
 }

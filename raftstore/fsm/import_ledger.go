@@ -1,10 +1,6 @@
 package fsm
 
 import (
-	"errors"
-	"fmt"
-	"strings"
-
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/auth"
@@ -25,61 +21,26 @@ func ReadLedger(path string) (view *ledger.View, err error) {
 }
 
 // ReplaceLedger gives the snapshot at path the ledger of a newer one, and removes the access that users have
-// lost there. Call it before Import. now is in seconds since 1970. See ledger.Replace and auth.Store.Restrict.
+// lost there. Call it before Import. now is in seconds since 1970. See Access.Succeeds and KeepRevocations.
 func ReplaceLedger(path, newer string, now int64) error {
-	return viewSnapshot(newer, func(newerTx *bbolt.Tx) error {
-		if _, err := loadLevel(newerTx, NewestLevel); err != nil {
-			return err
-		}
-
-		return editLedger(path, func(tx *bbolt.Tx) error {
-			if err := checkAdopted(tx, newerTx); err != nil {
-				return err
-			}
-			if err := ledger.Replace(tx, newerTx, now); err != nil {
-				return err
-			}
-
-			users, err := auth.Open(tx)
-			if err != nil {
-				return err
-			}
-			newerUsers, err := auth.Open(newerTx)
-			if err != nil {
-				return err
-			}
-			if err := newerUsers.View().Succeeds(users.View()); err != nil {
-				return fmt.Errorf("it is not newer than the snapshot: %w", err)
-			}
-
-			_, err = restrictUsers(tx, newerTx, false)
-			return err
-		})
-	})
-}
-
-// checkAdopted lets a snapshot without CAs get only those that its own cluster adopted later. ledger.Replace
-// cannot check that, because it recognizes a cluster by its CAs. A snapshot of etcd has no incarnation ID to compare.
-func checkAdopted(tx, newer *bbolt.Tx) error {
-	oldLedger, err := ledger.Open(tx)
-	if err != nil || oldLedger.View().Trust() != nil {
-		return err
-	}
-
-	newerLedger, err := ledger.Open(newer)
+	later, err := ReadAccess(newer)
 	if err != nil {
 		return err
 	}
-	if newerLedger.View().Trust().Adoption() == nil {
-		return errors.New("the snapshot has no built-in CA, and this is not the state of a cluster that adopted one")
+	old, err := ReadAccess(path)
+	if err != nil {
+		return err
 	}
 
-	id := loadIncarnation(tx)
-	isAncestor := strings.Contains(loadBranch(newer).Record, id) // after a restore or recovery, the branch record lists earlier incarnations
-	if id != "" && id != loadIncarnation(newer) && !isAncestor {
-		return fmt.Errorf("it belongs to another cluster than the snapshot, whose incarnation is %s", id)
+	if old.ledger.Trust() == nil && later.ledger.Trust() == nil { // nothing shows that both are of one cluster
+		return errNotAdopted
 	}
-	return nil
+	if err := later.Succeeds(old, now); err != nil {
+		return err
+	}
+
+	_, err = KeepRevocations(path, newer)
+	return err
 }
 
 // keepHostKeys calls ledger.KeepHostKeys if the ledger's cluster had the feature level for that. level is the

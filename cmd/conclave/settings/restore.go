@@ -11,6 +11,7 @@ func restoreFlags() []Flag {
 		textFlag("restore-key-file", "private key for encrypted backups; it is only read during a restore", func(c *daemon.Config) *string { return &c.RestoreKeyFile }),
 		textFlag("restore-cas", "keep the built-in CAs even if later revocations are unknown (keep), or replace them (new)", func(c *daemon.Config) *string { return &c.RestoreCAs }).withDefaultText("keep them if continuous backup is intact, except in a copy"),
 		boolFlag("restore-copy", "restore a copy, as for a drill or a staging system: it needs its own --backup-to, can be restored again at any time, and never counts as the successor of the original", func(c *daemon.Config) *bool { return &c.RestoreCopy }),
+		boolFlag("restore-exact-access", "restore the users, passwords and revocations of the backup, even those that were removed or changed later", func(c *daemon.Config) *bool { return &c.RestoreExactAccess }),
 		boolFlag("restore-dry-run", "verify the backups, show what would be restored and what would be lost, and exit", func(c *daemon.Config) *bool { return &c.RestoreDryRun }),
 	}
 }

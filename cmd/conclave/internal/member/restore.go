@@ -23,7 +23,7 @@ import (
 )
 
 // restoreSettings are the server's flags that describe a restore. They never select the member's settings.
-var restoreSettings = []string{"restore-from", "restore-to", "restore-cas", "restore-incarnation", "restore-copy", "restore-key-file", "restore-dry-run"}
+var restoreSettings = []string{"restore-from", "restore-to", "restore-cas", "restore-incarnation", "restore-copy", "restore-exact-access", "restore-key-file", "restore-dry-run"}
 
 func restoreCommand() *cli.Command {
 	flags := []cli.Flag{
@@ -32,6 +32,7 @@ func restoreCommand() *cli.Command {
 		&cli.StringFlag{Name: "restore-cas", Usage: "keep the built-in CAs even if later revocations are unknown (keep), or replace them (new)"},
 		&cli.StringFlag{Name: "restore-incarnation", Usage: "incarnation ID of the cluster to restore; it also lets a majority of the hosts restore"},
 		&cli.BoolFlag{Name: "restore-copy", Usage: "restore a copy that runs beside the original, as for a drill"},
+		&cli.BoolFlag{Name: "restore-exact-access", Usage: "restore the users, passwords and revocations of the backup, even those that were removed or changed later"},
 		&cli.BoolFlag{Name: "dry-run", Usage: "only verify the backups and show what would be lost; works on any machine"},
 		&cli.BoolFlag{Name: "cancel", Usage: "cancel a restore that this host has not carried out yet"},
 		&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation"},
@@ -146,6 +147,7 @@ func restoreRequest(c *cli.Context, member daemon.Config, dryRun bool) (r datadi
 	r = datadir.RestoreRequest{
 		Source: config.AbsoluteLocation(cmp.Or(source, member.BackupTo)),
 		CAs:    c.String("restore-cas"), Incarnation: c.String("restore-incarnation"), Copy: c.Bool("restore-copy"),
+		ExactAccess: c.Bool("restore-exact-access"),
 	}
 	if c.IsSet("restore-to") {
 		r.To, err = absoluteTime(c.String("restore-to"), dryRun)

@@ -1,0 +1,171 @@
+package datadir
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/backup/branch"
+	"github.com/conclave-kv/conclave/backup/restore"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/member/offline"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
+)
+
+// A Survey is what the members that a data directory has, or has set aside, know beyond the backups of a restore.
+type Survey struct {
+	restore.OldData
+	// AccessFile is the content of the file that Access identifies, and Source the directory that it came from.
+	AccessFile []byte
+	Source     string
+	// Ignored describes intact data whose access does not apply, and Unreadable data that could not be checked.
+	Ignored, Unreadable []string
+}
+
+// Survey reads the old members, and changes none of their files. It never fails, because damaged data must not block a
+// restore. Its temporary files are beside the replayed state.
+func (d *Dir) Survey(built *restore.Result, now time.Time, log zerolog.Logger) Survey {
+	s := surveyor{built: built, state: built.Path + ".old", access: built.Path + ".access", now: now, log: log}
+	for _, old := range d.oldMembers() {
+		if err := s.read(old); err != nil {
+			s.Unreadable = append(s.Unreadable, fmt.Sprintf("cannot check %s for removed access and used revisions: %v", old.Path, err))
+		}
+	}
+	return s.Survey
+}
+
+// oldMembers returns the directory itself and those that it has set aside, if they have a member. The latest is first.
+func (d *Dir) oldMembers() []*Dir {
+	all := []*Dir{At(d.Path, d.walFlag)}
+	for n := lastReset(d.Path); n > 0; n = lastResetBelow(d.Path, n) {
+		all = append(all, At(pendingReset{Number: n}.pathIn(d.Path), ""))
+	}
+
+	entries, _ := os.ReadDir(d.Path) // a missing directory has none
+	for _, e := range entries {
+		if IsKept(e.Name()) {
+			all = append(all, At(filepath.Join(d.Path, e.Name()), ""))
+		}
+	}
+
+	return slices.DeleteFunc(all, func(old *Dir) bool {
+		_, err := os.Lstat(old.memberPath("snap"))
+		return errors.Is(err, fs.ErrNotExist)
+	})
+}
+
+type surveyor struct {
+	Survey
+	built *restore.Result
+	// state and access are the paths of temporary files.
+	state, access string
+	now           time.Time
+	log           zerolog.Logger
+}
+
+// read adds one member to the survey. Access comes from the first member that continues the backups.
+func (s *surveyor) read(old *Dir) (err error) {
+	defer func() { err = errors.Join(err, durable.Remove(s.state), durable.Remove(s.access)) }()
+
+	id, found, _ := old.Load() // without an identity, as in etcd's directory, the database still has a revision
+	if found && !id.Started && !exists(old.StatePath()) {
+		return nil
+	}
+	if id.Origin != nil && id.Started { // this holds even if the database is unreadable
+		s.Revision = max(s.Revision, id.Origin.First)
+	}
+
+	state, logErr := old.StatePath(), error(nil)
+	if id.Started {
+		state, logErr = s.withLog(old, id)
+	}
+	origin, end, err := offline.BranchPosition(state)
+	if errors.Is(err, fsm.ErrInUse) {
+		s.Ignored = append(s.Ignored, fmt.Sprintf("Not checked: %s, because its member is running", old.Path))
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s.Revision = max(s.Revision, end.Revision)
+
+	neverServed := found && !id.Started
+	if !s.built.WantsAccess() || s.Access.Exists() || neverServed {
+		return nil
+	}
+
+	record := branch.ParseRecord(origin.Record)
+	if record.Parent == "" && id.Origin != nil { // only a cluster with backups replicates the record
+		record = *id.Origin
+	}
+	record.ID = origin.ID
+	if err := s.takeAccess(old, state, record, branch.Mark{Index: end.Index, Revision: end.Revision}); err != nil {
+		return err
+	}
+	return logErr
+}
+
+// withLog returns a state file with all that a member has logged. After an error, it returns the member's own file.
+func (s *surveyor) withLog(old *Dir, id Identity) (state string, err error) {
+	old.findLog(id)
+	ahead, err := old.logAhead(id)
+	if ahead {
+		err = offline.CopyWithLog(s.state, old.StatePath(), old.WAL, s.log)
+	}
+
+	switch {
+	case err != nil:
+		return old.StatePath(), fmt.Errorf("its last changes are only in the log: %w", err)
+	case ahead:
+		return s.state, nil
+	}
+	return old.StatePath(), nil
+}
+
+// takeAccess sets Access if the state continues the backups.
+func (s *surveyor) takeAccess(old *Dir, state string, origin branch.Record, end branch.Mark) error {
+	successor, refusal := s.built.CheckLineage(origin, end)
+	if refusal == nil {
+		if err := fsm.ExtractAccess(state, s.access); err != nil {
+			return err
+		}
+		refusal = s.built.CheckAccess(s.access, s.now)
+	}
+
+	if errors.Is(refusal, restore.ErrNotLater) {
+		return nil
+	}
+	if refusal != nil {
+		s.Ignored = append(s.Ignored, fmt.Sprintf("Not used: the users and revocations in %s, because %v", old.Path, refusal))
+		return nil
+	}
+
+	content, err := os.ReadFile(s.access)
+	if err != nil {
+		return err
+	}
+	s.AccessFile = content
+	s.Source = old.Path
+	s.Access = restore.Access{Successor: successor, Revision: end.Revision, Index: end.Index, Size: int64(len(content)), SHA256: AccessSum(content)}
+	return nil
+}
+
+// AccessSum returns restore.Access.SHA256 for the content of a file.
+func AccessSum(content []byte) string { return fmt.Sprintf("%x", sha256.Sum256(content)) }
+
+// restoredAccessPath has the access that a restored member took from old data. Until that member starts, a host that
+// restores after it may need the file.
+func (d *Dir) restoredAccessPath() string { return d.memberPath("restored-access") }
+
+// RestoredAccess returns the content of that file.
+func (d *Dir) RestoredAccess() ([]byte, error) { return os.ReadFile(d.restoredAccessPath()) }
+
+// DropRestoredAccess deletes that file, if it exists.
+func (d *Dir) DropRestoredAccess() error { return durable.Remove(d.restoredAccessPath()) }

@@ -1,0 +1,161 @@
+package restores_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/host/datadir"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+	"github.com/conclave-kv/conclave/member/offline"
+)
+
+// payroll is a site without automatic backups. Its snapshot file has the users alice, bob and carol.
+type payroll struct {
+	*site
+	root *clientv3.Client
+	// incarnation is that of the file.
+	file, incarnation string
+}
+
+func startPayroll(t *testing.T, size int) *payroll {
+	s := &site{t: t, flags: func(*daemon.Config) {}}
+	s.Cluster = testcluster.Start(t, size, testcluster.Options{Secure: true, Closed: true, Log: &s.log, Configure: func(_ int, c *daemon.Config) { s.flags(c) }})
+	p := &payroll{site: s, root: s.client(s.Members[0], "root"), file: filepath.Join(t.TempDir(), "hourly.db")}
+
+	p.put(p.root, "a")
+	for _, name := range []string{"alice", "bob", "carol"} {
+		p.addUser(name)
+	}
+	must(t, os.WriteFile(p.file, p.snapshot(p.root), 0o600))
+	origin, _, err := offline.BranchPosition(p.file)
+	must(t, err)
+	p.incarnation = origin.ID
+	return p
+}
+
+func (p *payroll) addUser(name string) {
+	p.t.Helper()
+	_, err := p.root.UserAddWithOptions(p.t.Context(), name, "", &clientv3.UserAddOptions{NoPassword: true})
+	must(p.t, err)
+}
+
+func (p *payroll) deleteUser(name string) {
+	p.t.Helper()
+	_, err := p.root.UserDelete(p.t.Context(), name)
+	must(p.t, err)
+}
+
+// setAside stops the members, and moves their data as conclave restore does.
+func (p *payroll) setAside(members ...*testcluster.Member) {
+	p.t.Helper()
+	for _, m := range members {
+		m.Stop()
+		dir, err := datadir.Open(m.Dir, "")
+		must(p.t, err)
+		_, err = dir.SetAside()
+		must(p.t, err)
+		must(p.t, dir.Close())
+	}
+}
+
+func (p *payroll) restoreWith(change func(*daemon.Config)) {
+	p.flags = func(c *daemon.Config) {
+		c.RestoreFrom = p.file
+		c.RestoreCAs = "keep"
+		change(c)
+	}
+}
+
+// restoreAgain restores the file although the hosts remember a newer cluster.
+func (p *payroll) restoreAgain(change func(*daemon.Config)) {
+	p.setAside(p.Members...)
+	p.restoreWith(func(c *daemon.Config) {
+		c.RestoreIncarnation = p.incarnation
+		change(c)
+	})
+	start(p.Members...)
+}
+
+func (p *payroll) wantUsers(want ...string) {
+	p.t.Helper()
+	for _, m := range p.Members {
+		list, err := p.client(m, "root").UserList(p.t.Context())
+		must(p.t, err)
+		if !slices.Equal(list.Users, want) {
+			p.t.Fatalf("%s has the users %q, want %q", m.Name, list.Users, want)
+		}
+	}
+}
+
+func TestOldData_hostsThatDiffer(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		p := startPayroll(t, 5)
+		current, lagging, empty, damaged, foreign := p.Members[0], p.Members[1], p.Members[2], p.Members[3], p.Members[4]
+
+		p.deleteUser("bob")
+		p.setAside(lagging)
+		p.deleteUser("carol")
+		p.addUser("dave")
+		p.put(p.root, "b")
+		p.setAside(current, damaged)
+		p.destroy(empty, foreign)
+		must(t, os.WriteFile(filepath.Join(damaged.Dir, "before-reset-1", "member", "snap", "db"), []byte("damaged"), 0o600))
+
+		other := startPayroll(t, 1)
+		other.deleteUser("alice")
+		var highest int64
+		for range 10 {
+			highest = other.put(other.root, "x")
+		}
+		other.setAside(other.Members...)
+		must(t, os.Rename(other.Members[0].Dir, foreign.Dir))
+
+		p.restoreWith(func(*daemon.Config) {})
+		for m, want := range map[*testcluster.Member]string{
+			current: `user "carol" stays deleted`, empty: "unless another host has later data", damaged: "cannot check", foreign: "belongs to another cluster",
+		} {
+			facts, warnings, err := daemon.PreviewRestore(t.Context(), m.Config())
+			if preview := strings.Join(append(facts, warnings...), "\n"); err != nil || !strings.Contains(preview, want) {
+				t.Errorf("the preview of %s lacks %q: %v\n%s", m.Name, want, err, preview)
+			}
+		}
+
+		start(p.Members...)
+		p.wantUsers("alice", "root")
+		p.wantKeys(p.root, "a", highest)
+		if left, _ := filepath.Glob(filepath.Join(empty.Dir, "member", "*access*")); left != nil {
+			t.Errorf("the restore has left %q", left)
+		}
+	})
+}
+
+// Each restore of one file issues new revisions, and keeps what the previous cluster has removed.
+func TestOldData_sameFileAgain(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		p := startPayroll(t, 3)
+		p.deleteUser("bob")
+		p.restoreAgain(func(*daemon.Config) {})
+		p.wantUsers("alice", "carol", "root")
+
+		p.deleteUser("carol")
+		seen := p.put(p.root, "b")
+		p.restoreAgain(func(*daemon.Config) {})
+		p.wantUsers("alice", "root")
+		p.wantKeys(p.root, "a", seen)
+
+		seen = p.put(p.root, "b")
+		p.restoreAgain(func(c *daemon.Config) { c.RestoreExactAccess = true })
+		p.wantUsers("alice", "bob", "carol", "root")
+		p.wantKeys(p.root, "a", seen)
+
+		p.deleteUser("alice")
+		p.restoreAgain(func(c *daemon.Config) { c.RestoreCopy = true })
+		p.wantUsers("alice", "bob", "carol", "root")
+	})
+}
