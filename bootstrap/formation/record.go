@@ -57,6 +57,17 @@ func (r Record) withdraw() Record {
 	return Record{Ticket: r.Ticket, Joining: r.Consent != nil, Abandoned: r.Consent, Withdrawn: all[max(0, len(all)-maxWithdrawn):]}
 }
 
+// StartOver returns the record of a host that gives up its data, and may consent again at once. It has no ticket.
+// It withdraws the old one unless a member may have used it, so that the plan's other hosts do not wait for it.
+func (r Record) StartOver() Record {
+	hasOwnTicket := r.Instance != "" && !r.Joining
+	mayHaveMember := r.Used || (r.Consent != nil && !r.Revocable)
+	if hasOwnTicket && !mayHaveMember {
+		r = r.withdraw()
+	}
+	return Record{Withdrawn: r.Withdrawn}
+}
+
 // Commit makes the consent final. A founder must store the result before it writes any file of its member.
 func (r Record) Commit() Record {
 	r.Revocable = false

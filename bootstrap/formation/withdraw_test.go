@@ -75,3 +75,26 @@ func TestRecord_manyAddresses(t *testing.T) {
 		t.Errorf("the host has forgotten its plan: %+v", s)
 	}
 }
+
+func TestRecord_startOver(t *testing.T) {
+	joined, _ := revocable('c').Commit().Apply(Decision{Action: Join})
+	for name, tt := range map[string]struct {
+		before Record
+		want   Action // of the plan's other hosts
+	}{
+		"it has consented":         {revocable('c'), Withdraw},
+		"it has not consented yet": {Record{Ticket: ticket('c')}, Withdraw},
+		"for the second time":      {revocable('c').StartOver().Resume("second", "c", ticket('c').PeerURLs), Withdraw},
+		"it may have had a member": {revocable('c').Commit(), Wait},
+		"it has joined since":      {joined, Wait},
+		"a member has run":         {Record{Ticket: ticket('c'), Used: true}, Wait},
+	} {
+		c := movedTo(tt.before.StartOver(), 'c')
+		if c.Phase != Blank || c.Consented {
+			t.Errorf("%s: the host cannot consent again: %+v", name, c)
+		}
+		if d := Decide(revocable('a').Status(3, nil), hosts(revocable('b').Status(3, nil), c)); d.Action != tt.want {
+			t.Errorf("%s: got %+v, want action %d", name, d, tt.want)
+		}
+	}
+}

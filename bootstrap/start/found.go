@@ -165,6 +165,8 @@ func (e Evidence) formationProblem(d formation.Decision, view formation.View) Pr
 	case d.Action != formation.Wait, len(view.Unknown) > 0:
 	case slices.ContainsFunc(view.Hosts, func(h formation.Status) bool { return h.Phase == formation.Blank && h.Size != e.Ticket.Size }):
 		p = p.or(FixSettings, "then restart the hosts whose flags you have changed")
+	case e.Settings.requested() && e.planLacksTicket(view):
+		p = p.orRestore("if this does not change, because the restore was repeated on only some hosts")
 	case e.Ticket.Consented:
 		p = p.or(StartHosts, "%s", e.missingConsentAdvice(view)).
 			or(StartOver, "if one of them is permanently lost and no cluster has ever served, stop all hosts, and on each").runOnHost("reset").
@@ -194,12 +196,24 @@ func (e Evidence) lacksFounders(view formation.View) bool {
 // missingConsentAdvice returns the advice for a missing consent. The host may be running, but without its ticket.
 func (e Evidence) missingConsentAdvice(view formation.View) string {
 	for _, t := range e.Ticket.Plan {
-		emptied := func(h formation.Status) bool { return h.URLs() == t.URLs() && h.Instance != t.Instance }
-		if slices.ContainsFunc(view.Hosts, emptied) {
+		if isReplaced(t, view.Hosts) {
 			return t.Name + " was reset or has another data directory, and counts as lost unless you start it with the original one"
 		}
 	}
 	return "start that host"
+}
+
+// planLacksTicket reports whether a host has consented to a plan, one of whose hosts has lost its ticket since.
+func (e Evidence) planLacksTicket(view formation.View) bool {
+	all := append(slices.Clone(view.Hosts), e.Ticket)
+	return slices.ContainsFunc(all, func(h formation.Status) bool {
+		return h.Consented && slices.ContainsFunc(h.Plan, func(t formation.Ticket) bool { return isReplaced(t, all) })
+	})
+}
+
+// isReplaced reports whether another data directory responds at the address of a ticket.
+func isReplaced(t formation.Ticket, hosts []formation.Status) bool {
+	return slices.ContainsFunc(hosts, func(h formation.Status) bool { return h.URLs() == t.URLs() && h.Instance != t.Instance })
 }
 
 // awaitWithdrawals returns the step of a host that has withdrawn from a plan which may have formed a cluster.

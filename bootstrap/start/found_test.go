@@ -50,3 +50,25 @@ func TestForming_failedAuthenticationIsTheCause(t *testing.T) {
 		}
 	}
 }
+
+// A ticket that may have started a member cannot be withdrawn, so all hosts must start over.
+func TestForming_restoreRepeatedTooLate(t *testing.T) {
+	first := formation.Ticket{Instance: "a", Name: "m1", PeerURLs: []string{"https://a:2380"}}
+	second := formation.Ticket{Instance: "b", Name: "m2", PeerURLs: []string{"https://b:2380"}}
+	waiting := formation.Status{Ticket: first, Phase: formation.Blank, Size: 2, Consented: true, Plan: formation.Plan{first, second}}
+	unchanged := formation.Status{Ticket: second, Phase: formation.Blank, Size: 2}
+	repeated := unchanged
+	repeated.Instance = "new"
+
+	advises := func(self, other formation.Status) bool {
+		e := Evidence{Ticket: self, Settings: Settings{Restore: true, Request: &Request{}}}
+		p := e.formationProblem(formation.Decision{}, formation.View{Hosts: []formation.Status{other}})
+		return strings.Contains(p.Error(), "repeated on only some hosts, stop all hosts")
+	}
+	if !advises(waiting, repeated) || !advises(repeated, waiting) {
+		t.Error("a host does not say how to continue")
+	}
+	if advises(waiting, unchanged) || advises(unchanged, waiting) {
+		t.Error("a host advises to start over, although the plan is intact")
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/conclave-kv/conclave/bootstrap/formation"
 	"github.com/conclave-kv/conclave/bootstrap/start"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 )
@@ -131,8 +132,22 @@ func (d *Dir) RequestRestore(r RestoreRequest, key []byte) error {
 	}
 	d.step("request stored")
 
-	_, err := d.SetAside()
-	return err
+	ticket, _ := formation.Load(d.FormationPath()) // a damaged file withdraws nothing
+	if _, err := d.SetAside(); err != nil {
+		return err
+	}
+	return d.storeWithdrawals(ticket.StartOver())
+}
+
+// storeWithdrawals lets a repeated request release the other hosts from the plan that they have agreed on with this one.
+func (d *Dir) storeWithdrawals(r formation.Record) error {
+	if len(r.Withdrawn) == 0 {
+		return nil
+	}
+	if err := r.Save(d.FormationPath()); err != nil {
+		return err
+	}
+	return d.chownToOwner(d.MemberFiles()...)
 }
 
 func (d *Dir) storeKey(key []byte) error {

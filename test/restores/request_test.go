@@ -241,6 +241,24 @@ func TestRequest_forgottenHost(t *testing.T) {
 	f.wantRestored(written, f.Members...)
 }
 
+// The hosts have agreed on the founders before they compare their flags.
+func TestRequest_repeatedOnOneHost(t *testing.T) {
+	f := newFleet(t, 3)
+	f.useAutopilot()
+	f.start(f.Members...)
+	f.AwaitReady()
+	written := f.writeAndShip()
+
+	f.Kill()
+	f.restore(f.Members[:2], "--restore-cas", "keep")
+	f.restore(f.Members[2:])
+	f.Members[2].Proc.AwaitOutput(time.Minute, "use the same flags")
+
+	f.Kill(f.Members[2])
+	f.restore(f.Members[2:], "--restore-cas", "keep")
+	f.wantRestored(written, f.Members...)
+}
+
 func TestRequest_standby(t *testing.T) {
 	f := newFleet(t, 4)
 	f.useAutopilot()
