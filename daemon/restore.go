@@ -186,7 +186,7 @@ func (r *restorer) withRequestAdvice(reason string) string {
 	if !r.host.Request.Waits() || !namesOnlyFlags {
 		return reason
 	}
-	return reason + `. These flags come from "conclave restore": to change them, stop all hosts, and run that command again on each, with the same flags`
+	return reason + `. These flags come from "conclave restore": to change them or the snapshot file, stop all hosts, and run that command again on each, with the same flags`
 }
 
 // origin names what has asked for the restore.

@@ -76,7 +76,7 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 		e.Dir.AbsoluteWAL = absolute(c.WalDir)
 	}
 	if h.Request != nil {
-		e.Settings.Request = &start.Request{Replaces: h.Request.Replaces, Withdrawn: h.Request.Withdrawn}
+		e.Settings.Request = &start.Request{Replaces: h.Request.Replaces, Voters: h.Request.Voters, Withdrawn: h.Request.Withdrawn}
 	}
 	if c.DiscoveryTimeout == config.DefaultDiscoveryTimeout {
 		e.Settings.NoPeerTimeout = noPeerTimeout

@@ -51,16 +51,33 @@ func (h *Host) BackupRequest(ctx context.Context) (r restore.Request, err error)
 
 // ChooseBackups is restore.Choose, but refuses other backups than those that were previewed for a restore request.
 func (h *Host) ChooseBackups(ctx context.Context, r restore.Request) (restore.Plan, error) {
-	plan, err := restore.Choose(ctx, r)
-	if err != nil {
-		return plan, h.WithKeyHint(err)
+	var previewed datadir.RestoreRequest
+	if h.Request.Waits() {
+		previewed = *h.Request
 	}
 
-	if stored := h.Request; stored.Waits() && stored.Previewed != "" && stored.Previewed != plan.Choice.Selector {
-		return plan, fmt.Errorf("the backups have changed since the restore was requested: the preview showed incarnation %s, and now it would be %s; "+
-			`stop all hosts, and run "conclave restore" again on each`, stored.Previewed, plan.Choice.Selector)
+	if file := previewed.File.Path; file != "" {
+		if _, err := os.Stat(file); err != nil {
+			return restore.Plan{}, backupsChanged("the snapshot of the preview is not available (%w)", err)
+		}
+		r.File = file
+	}
+
+	plan, err := restore.Choose(ctx, r)
+	switch {
+	case err != nil:
+		return plan, h.WithKeyHint(err)
+	case previewed.Previewed != "" && previewed.Previewed != plan.Choice.Selector:
+		return plan, backupsChanged("the preview showed incarnation %s, and now it would be %s", previewed.Previewed, plan.Choice.Selector)
+	case previewed.File.Path != "" && previewed.File != plan.FileID():
+		return plan, backupsChanged("%s is not the snapshot that the preview showed", previewed.File.Path)
 	}
 	return plan, nil
+}
+
+func backupsChanged(format string, args ...any) error {
+	return fmt.Errorf(`the backups have changed since the restore was requested: %w; stop all hosts, and run "conclave restore" again on each`,
+		fmt.Errorf(format, args...))
 }
 
 // WithKeyHint adds the flag to an error about a missing key.

@@ -69,8 +69,12 @@ func Choose(ctx context.Context, r Request) (p Plan, err error) {
 		p, err = chooseBackups(tree, r)
 	}
 	p.warnings = warnings
+	if err != nil {
+		return p, err
+	}
 
-	if err == nil && r.File != "" {
+	p.warnOfIgnoredFiles()
+	if r.File != "" {
 		err = p.skipUsedRevisions(ctx)
 	}
 	return p, err

@@ -33,6 +33,20 @@ type file struct {
 	sum         string // as sha256sum prints it; set by identify
 }
 
+// A FileID identifies a snapshot file and its content. It is stored in restore requests.
+type FileID struct {
+	Path   string `json:"path"`
+	SHA256 string `json:"sha256"`
+}
+
+// FileID returns the snapshot file that the plan restores, or the zero value for other backups.
+func (p Plan) FileID() FileID {
+	if p.file == nil {
+		return FileID{}
+	}
+	return FileID{Path: p.file.Path, SHA256: p.file.sum}
+}
+
 // inspectFile reads a snapshot's position. An encrypted one needs a temporary copy.
 func inspectFile(ctx context.Context, path, keyFile string) (_ *file, err error) {
 	info, err := os.Stat(path)

@@ -188,3 +188,38 @@ func TestNewestFile_dates(t *testing.T) {
 		}
 	}
 }
+
+func TestFile_warnsOfNewerIgnoredFiles(t *testing.T) {
+	s := newSource(t)
+	s.snapshot(5)
+	files := t.TempDir()
+	named := s.save(files, "daily.db", 5)
+
+	for _, c := range []struct {
+		name         string
+		size, second int
+		warns        bool
+	}{
+		{"hourly.db.gz", 1000, 6, true},
+		{"etcd-backup.tar.zst", 1000, 6, true},
+		{at(6).Format(timerLayout) + ".gz", 1000, 1, true},
+		{at(4).Format(timerLayout) + ".gz", 1000, 9, false},
+		{"weekly.db.gz", 1000, 4, false},
+		{"daily.db.sha256", 75, 6, false},
+		{"hourly.db.part", 1000, 6, false},
+		{".hidden", 1000, 6, false},
+	} {
+		for _, r := range []Request{requestFor(t, files), requestFor(t, s.dir), {File: named, Stores: requestFor(t, files).Stores}} {
+			path := filepath.Join(r.Stores[0].Directory, c.name)
+			must(t, os.WriteFile(path, make([]byte, c.size), 0o600))
+			must(t, os.Chtimes(path, at(c.second), at(c.second)))
+
+			plan, err := Choose(t.Context(), r)
+			must(t, err)
+			if got, want := strings.Contains(fmt.Sprint(plan.warnings), path), c.warns && r.File == ""; got != want {
+				t.Errorf("%s with the file %q: got the warnings %q", path, r.File, plan.warnings)
+			}
+			must(t, os.Remove(path))
+		}
+	}
+}

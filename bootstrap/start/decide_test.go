@@ -121,7 +121,18 @@ var localDecisions = []decisionCase{
 	{"member without a secret", member, func(e *Evidence) { e.Settings.UnprotectedDiscovery = "discovery-dns" }, Resume, "", 0},
 }
 
+// restoringAlone returns a change to a host that lists only itself, and has a request for a cluster with these voters.
+func restoringAlone(voters string) func(*Evidence) {
+	return func(e *Evidence) {
+		e.Settings.Restore, e.Settings.Request = true, &Request{Voters: voters}
+		e.Discovery.URLs, e.Peers = []string{urlA}, nil
+		e.Ticket.Size = 1
+	}
+}
+
 var bootstrapDecisions = []decisionCase{
+	{"restore of several voters alone", emptyHost, restoringAlone("a=" + urlA + ",b=" + urlB), Refuse, WrongData, FixSettings},
+	{"restore of a single member", emptyHost, restoringAlone(""), Restore, "", 0},
 	{"no evidence", emptyHost, func(*Evidence) {}, Form, "", 0},
 	{"a peer is taking over", emptyHost, func(e *Evidence) { e.Peers[0].Reach, e.Peers[0].Failure = Unresponsive, TakingOverText }, Wait, WrongData, OnlyJoin},
 	{"halfway back to etcd", emptyHost, func(e *Evidence) { e.Dir.EtcdFiles = "member.etcd" }, Refuse, WrongData, FixSettings},

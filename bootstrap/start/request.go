@@ -10,6 +10,8 @@ import (
 type Request struct {
 	// Replaces are the clusters that the restore replaces.
 	Replaces []Cluster
+	// Voters lists the cluster's voters as --initial-cluster does, if the host must not restore alone.
+	Voters string
 	// Withdrawn: the host does not restore any more, and only joins.
 	Withdrawn bool
 }
@@ -51,6 +53,24 @@ func awaitReplaced(e Evidence) Step {
 	return newProblem(OtherCluster, "not restoring, because the old cluster still runs at %s", describe(old)).withPeers(old...).
 		or(RequestRestore, "stop each such member, and on its host, with the source and the flags that you used here").runOnHost("restore").
 		or(CancelRestore, "to keep the old cluster instead, stop this host, and on it").runOnHost("restore", "--cancel").wait(0)
+}
+
+// refuseLoneRestore keeps hosts whose settings list only themselves from restoring one cluster each.
+func refuseLoneRestore(e Evidence) Step {
+	if !e.Settings.requested() || e.Settings.Request.Voters == "" || e.Ticket.Size != 1 {
+		return Step{}
+	}
+	return LoneRestore(e.Settings.Request.Voters).refuse()
+}
+
+// LoneRestore returns the problem of a host that would restore a cluster of several voters alone.
+func LoneRestore(voters string) Problem {
+	return newProblem(WrongData, "not restoring, because the settings can only form a cluster of one member, but the cluster had more voters; "+
+		"each host would become a separate cluster").
+		or(FixSettings, "to restore the hosts together, list all of them in the settings with which each member starts, "+
+			"in discovery or as --initial-cluster %s, and remove any --cluster-size 1", voters).
+		or(FixSettings, `only if no other host is restored, run "conclave restore" with --single-member`).
+		or(FixSettings, `for a drill, run "conclave restore" with --restore-copy`)
 }
 
 // ForgoesRestore reports whether a step ends the host's restore, because it has found a cluster to join.

@@ -79,6 +79,7 @@ var unmodeledRules = map[string]string{
 	"foundedEmpty":      "a crash between the writes of a first start",
 	"emptyDiscovery":    "settings without a value",
 	"forgottenSecret":   "certificates",
+	"refuseLoneRestore": "settings that list only their own host",
 	"useToken":          "join tokens",
 	"explainRejection":  "certificates",
 	"unresolved":        "DNS",

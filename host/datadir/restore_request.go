@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/conclave-kv/conclave/backup/restore"
 	"github.com/conclave-kv/conclave/bootstrap/formation"
 	"github.com/conclave-kv/conclave/bootstrap/start"
 	"github.com/conclave-kv/conclave/internal/base/durable"
@@ -38,6 +39,10 @@ type RestoreRequest struct {
 
 	// Previewed is the branch.Choice.Selector of the backups that the operator has confirmed.
 	Previewed string `json:"previewed"`
+	// File is the snapshot file that the operator has confirmed. It is zero for other backups, and in requests of 0.8.0.
+	File restore.FileID `json:"file,omitzero"`
+	// Voters is start.Request.Voters.
+	Voters string `json:"voters,omitempty"`
 	// Replaces are the clusters that the host must not join.
 	Replaces []start.Cluster `json:"replaces"`
 	Time     time.Time       `json:"time"`

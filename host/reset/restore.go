@@ -26,6 +26,8 @@ type RestoreOptions struct {
 	Key []byte
 	// ForService says that conclave.service starts the member.
 	ForService bool
+	// SingleMember lets the host restore a cluster of several voters alone.
+	SingleMember bool
 	// Confirm is called before Restore changes anything. Its error stops Restore.
 	Confirm func(RestorePlan) error
 }
@@ -107,7 +109,7 @@ func (p *RestorePlan) prepare(ctx context.Context, h *host.Host, user access.Use
 		return r, err
 	}
 
-	// A preview in the data directory also shows that there is space for the restore.
+	// A preview in the data directory also shows that there is space for the restored database.
 	dir, err := h.Dir.PreviewDir()
 	if err != nil {
 		return r, durable.Explain(err, p.DataDir)
@@ -127,9 +129,17 @@ func (p *RestorePlan) prepare(ctx context.Context, h *host.Host, user access.Use
 	if err != nil {
 		return r, durable.Explain(err, p.DataDir)
 	}
-	p.warnOfSurprises(h, state, others)
+	p.warnOfSurprises(h, others)
 
 	r = o.Request
+	if r.Voters, err = p.checkSize(h, state, others, o); err != nil {
+		return r, err
+	}
+	if err := p.checkSpace(h.Dir); err != nil {
+		return r, err
+	}
+
+	r.File = built.FileID()
 	r.Previewed = p.Selector
 	r.Replaces = appendCluster(replaced, start.Cluster{Incarnation: built.Choice.Incarnation()})
 	r.Aside = p.Aside
@@ -161,7 +171,7 @@ func (p *RestorePlan) preview(ctx context.Context, h *host.Host, path string) (*
 	p.Revision = built.At.Revision
 
 	ownDirectory := restoresOwnBackups(h.Config) && len(built.Stores) > 1 && built.Stores[1].Own
-	if ownDirectory && votersIn(path) > 1 {
+	if ownDirectory && len(votersIn(path).Members) > 1 {
 		p.warn("unless the members share %s, it has only some of the backups: "+
 			"first copy the files of all members to it, on every host, so that the member's user can read them", h.Config.RestoreFrom)
 	}

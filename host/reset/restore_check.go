@@ -1,25 +1,34 @@
 package reset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/conclave-kv/conclave/backup/branch"
 	"github.com/conclave-kv/conclave/backup/restore"
+	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/bootstrap/start"
 	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/host/access"
 	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/host/probe"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
+	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
 // checkStart returns why the next start could not restore, or else what that start would learn about the other hosts.
-// emptyDir stands for the data directory after the data has moved.
+// Its Ticket.Size is the number of founders, or 0 if that is not known yet. emptyDir stands for the data directory after
+// the data has moved.
 func (p *RestorePlan) checkStart(ctx context.Context, h *host.Host, user access.User, emptyDir string, forService bool) (start.Evidence, error) {
 	if c := h.Config; c.JoinTokenFile != "" || (c.BuiltInCA() && c.ClusterSecretFile == "") {
 		return start.Evidence{}, errors.New("this host cannot restore, because it has no cluster secret, or has a join token: " +
@@ -53,7 +62,13 @@ func (p *RestorePlan) checkStart(ctx context.Context, h *host.Host, user access.
 	if peers.Missing != "" {
 		p.warn("the restore will wait for discovery: %s", peers.Missing)
 	}
-	return probe.Evidence(prober), nil
+
+	e := probe.Evidence(prober)
+	e.Ticket.Size = int(h.Config.ClusterSize)
+	if e.Ticket.Size == 0 && peers.Missing == "" {
+		e.Ticket.Size = len(peers.Members)
+	}
+	return e, nil
 }
 
 // checkOthers refuses to restore while the cluster serves. Its members would keep the restore waiting, and lack this one.
@@ -101,32 +116,88 @@ func (p *RestorePlan) checkSource(ctx context.Context, c config.Config, plan res
 	return nil
 }
 
-// warnOfSurprises warns about a restore that works, but may not be what the operator needs. state is the restored file.
-func (p *RestorePlan) warnOfSurprises(h *host.Host, state string, others start.Evidence) {
+// warnOfSurprises warns about a restore that works, but may not be what the operator needs.
+func (p *RestorePlan) warnOfSurprises(h *host.Host, others start.Evidence) {
 	c := h.Config
 	dataSurvives := (p.Member.Started && h.Dir.CheckState() == nil) || len(others.ListedMembers()) > 0
 	if dataSurvives && c.RestoreTo == "" && !c.RestoreCopy && restoresOwnBackups(c) {
 		p.warn(`a member still has its data; if the cluster has only lost its quorum, "conclave recover" usually loses less`)
 	}
-
-	hosts := len(others.Discovery.Plan.Members)
-	if voters := votersIn(state); hosts > 0 && hosts < voters && !c.RestoreCopy {
-		p.warn("the backup has %d voters, but the settings list only %s, so the other hosts will not be part of this cluster. "+
-			"Unless you intend that, first give this host the configuration that it had", voters, others.Discovery.Plan)
-	}
 }
+
+// checkSize compares the founders with the voters in the restored file, and in the host's data. It returns
+// start.Request.Voters, because the member may start with other settings than this command has.
+func (p *RestorePlan) checkSize(h *host.Host, state string, others start.Evidence, o RestoreOptions) (string, error) {
+	founders := others.Ticket.Size
+	if o.SingleMember && founders > 1 {
+		return "", fmt.Errorf("--single-member does not apply, because the settings form a cluster of %d members: "+
+			"omit the flag, or list only this host in the member's settings", founders)
+	}
+	if o.SingleMember || o.Request.Copy {
+		return "", nil
+	}
+
+	voters := votersIn(state)
+	if own := votersIn(datadir.At(cmp.Or(datadir.LastMember(h.Dir.Path), h.Dir.Path), "").StatePath()); len(own.Members) > 1 {
+		voters = own // it has the current addresses
+	}
+	if len(voters.Members) <= 1 {
+		return "", nil
+	}
+	if founders == 1 {
+		return "", start.LoneRestore(voters.String())
+	}
+
+	if listed := others.Discovery.Plan; len(listed.Members) > 0 && len(listed.Members) < len(voters.Members) {
+		p.warn("the cluster had %d voters, but the settings list only %s, so the other hosts will not be part of this cluster. "+
+			"Unless you intend that, first give this host the configuration that it had", len(voters.Members), listed)
+	}
+	return voters.String(), nil
+}
+
+// smallFilesBytes is the space for what a start writes besides the database and the log.
+const smallFilesBytes = 1 << 20
+
+// checkSpace refuses a disk on which the start would fail. The preview must still occupy the space of the database.
+// The old data stays on its disk, so setting it aside frees nothing.
+func (p *RestorePlan) checkSpace(d *datadir.Dir) error {
+	logDir := cmp.Or(d.ExternalLog(), d.Path)
+	needs := map[string]int64{d.Path: smallFilesBytes}
+	needs[logDir] = smallFilesBytes + wal.InitialBytes()
+
+	for _, dir := range slices.Compact([]string{logDir, d.Path}) {
+		free, err := durable.Free(dir)
+		if errors.Is(err, fs.ErrNotExist) { // the start creates --wal-dir
+			free, err = durable.Free(filepath.Dir(dir))
+		}
+
+		toStart := needs[dir] - free
+		toWrite := toStart + wal.LowSpaceBytes
+		switch {
+		case err != nil: // unknown space is no reason to refuse
+		case toStart > 0:
+			return fmt.Errorf("the disk of %s is too full for the restored member, which needs %d MiB more to start, and %d MiB more to accept writes: "+
+				"enlarge that disk, or free up space on it without deleting the member's data or the backups", dir, mebibytes(toStart), mebibytes(toWrite))
+		case toWrite > 0:
+			p.warn("the restored member will start, but the disk of %s needs %d MiB more free space for it to accept writes", dir, mebibytes(toWrite))
+		}
+	}
+	return nil
+}
+
+// mebibytes rounds up.
+func mebibytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
 func restoresOwnBackups(c config.Config) bool {
 	return c.RestoreFrom == config.AbsoluteLocation(c.BackupTo)
 }
 
-// votersIn returns 0 for a snapshot of etcd.
-func votersIn(state string) (voters int) {
-	found, _ := fsm.Peek(state) // the preview has verified the file
-	for _, s := range found.Membership.GetServers() {
-		if !s.GetLearner() {
-			voters++
-		}
+// votersIn returns the voters in a state file. A missing or damaged file has none, so it never blocks a restore.
+func votersIn(state string) (list bootstrap.Plan) {
+	voters, _ := fsm.ReadVoters(state)
+	for _, m := range voters {
+		name := cmp.Or(m.Name, "NAME-"+strconv.FormatUint(m.ID, 16)) // not every file has all names
+		list.Members = append(list.Members, bootstrap.Member{Name: name, PeerURLs: m.PeerURLs})
 	}
-	return voters
+	return list
 }

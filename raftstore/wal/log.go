@@ -123,6 +123,9 @@ type Options struct {
 	Logger   zerolog.Logger
 }
 
+// InitialBytes is the disk space that a new log with the default options reserves.
+func InitialBytes() int64 { return int64(Options{}.segmentBytes()) }
+
 func (o Options) segmentBytes() uint32 {
 	return uint32(cmp.Or(o.SegmentBytes, override.LogSegmentBytes, defaultSegmentBytes))
 }

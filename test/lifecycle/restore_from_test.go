@@ -23,6 +23,7 @@ var (
 
 const (
 	copyFlag, choiceFlag = "--restore-copy", "--restore-incarnation"
+	aloneFlag            = "--single-member"
 	// drillStore is --backup-to of all drills.
 	drillStore = "drills"
 )
@@ -161,6 +162,9 @@ func (w *world) requestRestore(hosts []*host, flags ...string) []string {
 		if choice := candidate.FindStringSubmatch(out); err != nil && choice != nil && h == hosts[0] {
 			flags = append(flags, choiceFlag, choice[1])
 			out, err = w.try(slices.Concat(command, flags)...)
+		}
+		if err != nil && len(hosts) == 1 && strings.Contains(out, aloneFlag) { // the cluster has shrunk since its last snapshot
+			out, err = w.try(slices.Concat(command, flags, []string{aloneFlag})...)
 		}
 		if err != nil {
 			fail(available, "the restore is refused without a remedy that works: %s", out)

@@ -309,7 +309,7 @@ func TestRequest_unreadableSource(t *testing.T) {
 	snapshot := filepath.Join(dir, "etcd.db")
 	must(t, os.WriteFile(snapshot, testkit.Gunzip(t, "../snapshots/testdata/etcd-3.5/snapshot.db.gz"), 0o600))
 
-	command := []string{testproc.Binary(t), "restore", snapshot, "--data-dir", data, "--yes"}
+	command := []string{testproc.Binary(t), "restore", snapshot, "--data-dir", data, "--single-member", "--yes"}
 	if out, err := testproc.Try(dir, "", command...); err == nil || !strings.Contains(out, "cannot read "+snapshot) {
 		t.Errorf("with a snapshot that only root can read: %v\n%s", err, out)
 	}

@@ -33,6 +33,7 @@ func restoreCommand() *cli.Command {
 		&cli.StringFlag{Name: "restore-incarnation", Usage: "incarnation ID of the cluster to restore; it also lets a majority of the hosts restore"},
 		&cli.BoolFlag{Name: "restore-copy", Usage: "restore a copy that runs beside the original, as for a drill"},
 		&cli.BoolFlag{Name: "restore-exact-access", Usage: "restore the users, passwords and revocations of the backup, even those that were removed or changed later"},
+		&cli.BoolFlag{Name: "single-member", Usage: "restore a cluster that had several voters on this host alone; never pass it on more than one host"},
 		&cli.BoolFlag{Name: "dry-run", Usage: "only verify the backups and show what would be lost; works on any machine"},
 		&cli.BoolFlag{Name: "cancel", Usage: "cancel a restore that this host has not carried out yet"},
 		&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation"},
@@ -74,7 +75,7 @@ func runRestore(c *cli.Context) error {
 		return cancelRestore(c, server.Config)
 	}
 
-	o := reset.RestoreOptions{ForService: server.IsService()}
+	o := reset.RestoreOptions{ForService: server.IsService(), SingleMember: c.Bool("single-member")}
 	if o.Request, err = restoreRequest(c, server.Config, dryRun); err != nil {
 		return err
 	}
@@ -98,10 +99,14 @@ func runRestore(c *cli.Context) error {
 }
 
 func checkRestoreArguments(c *cli.Context) error {
-	describesRestore := c.NArg() > 0 || c.IsSet("decrypt-key-file") || c.IsSet("dry-run") || session.AnySet(c, restoreSettings...)
+	describesRestore := c.NArg() > 0 || session.AnySet(c, "decrypt-key-file", "dry-run", "single-member") || session.AnySet(c, restoreSettings...)
 	switch {
 	case c.IsSet("backup-dir"):
 		return errors.New(`restore has no --backup-dir; to restore a snapshot into a data directory, use "conclave snapshot restore" instead`)
+	case c.String("recovery-key-file") != "" && !c.Bool("cancel"):
+		return exit.Failf(exit.BadArgs, "restore cannot use --recovery-key-file: omit it if you have the cluster secret. "+
+			`Otherwise, run "conclave snapshot restore --keep-cas" on every host, and start the members with that flag: `+
+			`see "Using the recovery key" in docs/recovery.md`)
 	case c.NArg() > 1, c.NArg() == 1 && c.IsSet("restore-from"):
 		return exit.Failf(exit.BadArgs, "restore takes one source: a directory, a bucket or a snapshot file")
 	case c.NArg() == 1 && c.Args().First() == "":
@@ -208,7 +213,7 @@ func requestRestore(c *cli.Context, server *session.Member, o reset.RestoreOptio
 		return err
 	}
 
-	printAfterRestore(session.NotesWriter(c), server, key)
+	printAfterRestore(session.NotesWriter(c), server, key, o.SingleMember)
 	return printRestoreResult(c, p)
 }
 
@@ -244,12 +249,16 @@ func confirmRestore(c *cli.Context, key backupKey) error {
 	return term.NewInput(tty, c.App.ErrWriter).Confirm("Type yes to "+action+": ", "pass --yes")
 }
 
-func printAfterRestore(w io.Writer, server *session.Member, key backupKey) {
+func printAfterRestore(w io.Writer, server *session.Member, key backupKey, alone bool) {
 	how := "with the settings that this command has used"
 	if server.IsService() {
 		how = `with "systemctl start --no-block conclave"`
 	}
-	fmt.Fprintf(w, "The restore is requested. Run the same command on the other hosts, and start each %s.\n", how)
+	if alone {
+		fmt.Fprintf(w, "The restore is requested. Keep the other hosts stopped, and start this one %s.\n", how)
+	} else {
+		fmt.Fprintf(w, "The restore is requested. Run the same command on the other hosts, and start each %s.\n", how)
+	}
 
 	if key.content != nil {
 		fmt.Fprintln(w, "This host keeps a copy of the key until it has restored.")
