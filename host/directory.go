@@ -38,7 +38,7 @@ func (h *Host) CheckDirectory(doubt Doubt) error {
 	if other := h.Dir.AdjacentMember(); other != "" && !occupied {
 		return problem.New(wrongDirectory, "--data-dir %q has no member, but %q has one", path, other).With(
 			problem.Do("if the member runs with that directory, pass its --config-file, or all of its flags with --data-dir %s", other),
-			problem.Do("if that is only a copy, move it out of %s", path))
+			problem.Do("only if that is a copy that no member uses, move it elsewhere"))
 	}
 
 	if r := h.contradictingRecord(doubt, occupied); r != nil {
