@@ -47,7 +47,7 @@ func TestSnapshot_compressedValues(t *testing.T) {
 		file string
 	}{{theirs, plain}, {ours, plain}, {ours, native}} {
 		g := groupOf(t, to.toolset, 1)
-		restoreAll(g, to.toolset, to.file)
+		restoreAll(g, to.toolset, to.file, keepHistory)
 		g.Launch()
 		g.AwaitReady()
 		if got := hashAt(g, 0); got != hash {

@@ -39,6 +39,9 @@ func groupOf(t *testing.T, k toolset, n int) *group {
 	return g
 }
 
+// keepHistory is the default of etcdutl, and makes conclave restore the same revisions.
+const keepHistory = "--bump-revision=0"
+
 // restoreAll creates the data directories of a group from a file.
 func restoreAll(g *group, k toolset, file string, more ...string) {
 	g.T.Helper()
@@ -209,7 +212,7 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 			}
 
 			target := groupOf(t, tt.to, tt.restore)
-			restoreAll(target, tt.to, file)
+			restoreAll(target, tt.to, file, keepHistory)
 			if tt.to.server != conclave {
 				mustRun(t, target.Dir, etcdutl, "defrag", "--data-dir", target.Members[0].DataDir)
 			}

@@ -32,8 +32,9 @@ func snapshotRestoreCommand() *cli.Command {
 		Description: "Run this command for each initial member of the new cluster, with the same snapshot and --initial-cluster, then start\n" +
 			"the members with their data directories. It accepts snapshots saved by conclave, or by etcdctl or etcd 3.4 to 3.7, and,\n" +
 			"with --skip-hash-check, a database file (DIR/member/snap/db). Keys, leases, users and roles are kept, and the membership\n" +
-			"is replaced. The history of a snapshot file is kept too, unless you pass --mark-compacted. From a location with continuous\n" +
-			"backup, it also replays the changes after the snapshot, raises the revision by 1000000000, and compacts the history.\n" +
+			"is replaced. From a location with continuous backup, it also replays the changes after the snapshot.\n" +
+			"The revision is raised by 1000000000 and the history is compacted, so that clients read again, unless you pass\n" +
+			"--bump-revision 0. As etcdutl or etcdctl, the command keeps the revision and the history of a snapshot by default.\n" +
 			"To restore a cluster on its own hosts, conclave restore is simpler.",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "data-dir", Usage: "data directory to create; it must be empty if it exists (default: NAME.conclave; as etcdutl or etcdctl, NAME.etcd)"},
@@ -50,7 +51,7 @@ func snapshotRestoreCommand() *cli.Command {
 			&cli.StringFlag{Name: "revocations-from", Usage: "with --keep-cas: take the revocations, CAs and secret from this newer snapshot, or data directory of a stopped member"},
 			&cli.StringFlag{Name: "crl-file", Usage: "with --keep-cas: also revoke the certificates in this output of conclave cert crl"},
 			&cli.BoolFlag{Name: "skip-hash-check", Usage: "accept a file with a missing or wrong checksum"},
-			&cli.Uint64Flag{Name: "bump-revision", Usage: "increase the latest revision by this amount"},
+			&cli.Uint64Flag{Name: "bump-revision", Usage: "increase the latest revision by this amount, with --mark-compacted; 0 keeps the history, so resumed watches can miss changes (default: 1000000000; as etcdutl or etcdctl, 0)"},
 			&cli.BoolFlag{Name: "mark-compacted", Usage: "mark the latest revision as compacted; requires --bump-revision"},
 			&cli.Uint64Flag{Name: "initial-memory-map-size", Usage: "ignored; accepted for compatibility with etcdutl"},
 		}, snapshotFlags()...),
@@ -86,7 +87,7 @@ func runSnapshotRestore(c *cli.Context) error {
 		Token:          c.String("initial-cluster-token"),
 		PeerURLs:       c.String("initial-advertise-peer-urls"),
 		SkipHash:       c.Bool("skip-hash-check"),
-		Bump:           c.Uint64("bump-revision"),
+		Bump:           revisionBump(c, false),
 		NewCAs:         !c.Bool("keep-cas"),
 		Log:            zerolog.Nop(),
 		Warn:           func(text string) { session.Warn(c, text) },
@@ -118,6 +119,26 @@ func runSnapshotRestore(c *cli.Context) error {
 		cfg.Snapshot = path
 	}
 	return restoreAndReport(c, cfg)
+}
+
+// revisionBump returns by how much the revision is raised. Clients may have seen revisions after the backup, and would miss
+// changes that get those revisions again. The amount depends on no host's data, so that all hosts build the same state.
+//
+// etcd's tools raise it only on request, but cannot replay segments or select a branch, which beyondEtcd reports.
+func revisionBump(c *cli.Context, beyondEtcd bool) uint64 {
+	requested := c.Uint64("bump-revision")
+	isConclave := c.App.Name == cmdline.Conclave
+	declinesCompaction := c.IsSet("mark-compacted") && !c.Bool("mark-compacted")
+
+	switch {
+	case requested > 0:
+		return requested
+	case isConclave && c.IsSet("bump-revision"):
+		return 0
+	case beyondEtcd, isConclave && !declinesCompaction:
+		return branch.RevisionBump
+	}
+	return 0
 }
 
 // restoreTarget returns the data directory to create. A dry run needs none.

@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -38,16 +37,14 @@ func planRestore(c *cli.Context, s source) (*restore.Plan, error) {
 
 	r := restore.Request{
 		Request: branch.Request{Selector: c.String("restore-incarnation"), To: c.String("restore-to"), Copy: c.Bool("restore-copy"), Manual: true},
-		KeyFile: c.String("decrypt-key-file"), Margin: c.Uint64("bump-revision"),
+		KeyFile: c.String("decrypt-key-file"),
 	}
 	r.KeepCAs = func(restore.Result) (bool, error) { return c.Bool("keep-cas"), nil }
 	if c.IsSet("restore-to") {
 		r.Time, r.BadTime = session.ParseTime(r.To)
 	}
 	selected := r.To != "" || r.Selector != "" || r.Copy
-	if continuous(snapshots) || selected {
-		r.Margin = cmp.Or(r.Margin, restore.Margin)
-	}
+	r.Margin = revisionBump(c, continuous(snapshots) || selected)
 
 	plan, err := restore.ChooseIn(s.tree, r)
 	return &plan, err
