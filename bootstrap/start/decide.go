@@ -26,7 +26,7 @@ var (
 		yieldToSuccessor, stopIfMisplaced, explainRejection, resume,
 	}
 	// recoveryRules are for conclave recover; see recover.go.
-	recoveryRules = []rule{needDiscovery, stillRuns, unresolved, quorumLeft, newerSurvivor, recoverMember}
+	recoveryRules = []rule{needDiscovery, stillRuns, unresolved, quorumLeft, newerSurvivor, newerBackups, recoverMember}
 )
 
 // Decide returns what a host does next.

@@ -384,6 +384,12 @@ var recoveryDecisions = []decisionCase{
 		withSurvivors(e, Survivor{Member: 2, Dir: "b", Log: Position{Term: 2, Index: 11}})
 	}, Refuse, NewerSurvivor, RecoverSurvivor},
 	{"a directory has a lower term", recovering, func(e *Evidence) { withSurvivors(e, Survivor{Member: 2, Dir: "b", Log: Position{Term: 1, Index: 99}}) }, Recover, "", 0},
+	{"newer backups", recovering, func(e *Evidence) { e.Recovery.NewerBackups = "revision 9" }, Refuse, NewerBackups, RestoreBackup},
+	{"newer backups are given up", recovering, func(e *Evidence) { e.Recovery.NewerBackups, e.Recovery.IgnoreBackups = "revision 9", true }, Recover, "", 0},
+	{"newer backups, and a newer survivor", recovering, func(e *Evidence) {
+		e.Recovery.NewerBackups = "revision 9"
+		withSurvivors(e, Survivor{Member: 2, Dir: "b", Log: Position{Term: 2, Index: 11}})
+	}, Refuse, NewerSurvivor, RecoverSurvivor},
 	{"a survivor's log is unknown", recovering, func(e *Evidence) {
 		withSurvivors(e, Survivor{Member: 2, URL: urlB, Identified: true, Failure: "timeout"})
 	}, Refuse, UnknownMember, StopHosts},
@@ -404,6 +410,12 @@ func TestDecide_recoveryIsCompleteWithAMajorityOfLogs(t *testing.T) {
 	}
 	if e.Recovery.Survivors = []Survivor{{Member: 2, Dir: "b"}}; !Decide(e).Complete {
 		t.Error("incomplete with two logs of three")
+	}
+
+	e.Recovery.NewerBackups = "revision 9"
+	e.Recovery.IgnoreBackups = true
+	if Decide(e).Complete {
+		t.Error("complete, although the backups have more")
 	}
 }
 

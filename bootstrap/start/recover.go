@@ -22,6 +22,10 @@ type Recovery struct {
 	Voters [][]bootstrap.Member
 	// Survivors are the other members that may still exist.
 	Survivors []Survivor
+	// NewerBackups describes the backups that have changes which this member lacks. It is empty if none are known.
+	NewerBackups string
+	// IgnoreBackups is set by --ignore-newer-backups.
+	IgnoreBackups bool
 }
 
 // Position is the end of a log. As in elections, the newest log is the one whose last entry has the
@@ -212,9 +216,20 @@ func newerSurvivor(e Evidence) Step {
 	return Step{}
 }
 
+// newerBackups refuses to lose changes that a restore would keep. It follows newerSurvivor, whose member may have them too.
+func newerBackups(e Evidence) Step {
+	if e.Recovery.NewerBackups == "" || e.Recovery.IgnoreBackups {
+		return Step{}
+	}
+	return newProblem(NewerBackups, "--data-dir %q is older than the backups: %s", e.Dir.Path, e.Recovery.NewerBackups).
+		or(RecoverSurvivor, "if another member still has its data, recover on its host instead").
+		orRestore("to restore the backups").
+		or(IgnoreBackups, "only to lose the writes and revocations that this member lacks, repeat this command with --ignore-newer-backups").refuse()
+}
+
 // recoverMember permits the recovery, and says whether the logs of a majority were compared.
 func recoverMember(e Evidence) Step {
-	step := Step{Action: Recover, Complete: true}
+	step := Step{Action: Recover, Complete: e.Recovery.NewerBackups == ""}
 	for _, voters := range e.Recovery.Voters {
 		compared := 0
 		for _, m := range voters {

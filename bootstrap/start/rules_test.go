@@ -84,6 +84,7 @@ var unmodeledRules = map[string]string{
 	"explainRejection":  "certificates",
 	"unresolved":        "DNS",
 	"newerSurvivor":     "--survivor, or five voters",
+	"newerBackups":      "the positions of backups",
 }
 
 // checkRulesReached fails for a rule that never decides. So a new rule needs events that lead to it.

@@ -55,6 +55,7 @@ const (
 	HasQuorum      Cause = "has-quorum"      // the cluster needs no recovery
 	OnlyVoter      Cause = "only-voter"      // the same, because the member is its only voter
 	NewerSurvivor  Cause = "newer-survivor"  // another member has more of the log
+	NewerBackups   Cause = "newer-backups"   // the backups have changes that the member lacks
 	UnknownMember  Cause = "unknown-members" // a member may be running
 )
 
@@ -86,6 +87,7 @@ const (
 	PassDiscovery                  // repeat the command with the discovery flag, or with --skip-discovery
 	FixSettings                    // correct a flag, a file or a name in DNS
 	CompareData                    // compare snapshots of two clusters, before another fix
+	IgnoreBackups                  // repeat conclave recover with --ignore-newer-backups
 )
 
 // Remedy is one way to end a wait, a refusal or a conflict.

@@ -23,35 +23,35 @@ import (
 // inspect returns the evidence that is on this host.
 func (m stoppedMember) inspect(o Options) start.Evidence {
 	e := m.Inspect()
-	e.Recovery = &start.Recovery{SkipDiscovery: o.SkipDiscovery, NewCAs: o.newCAs}
+	e.Recovery = &start.Recovery{SkipDiscovery: o.SkipDiscovery, NewCAs: o.newCAs, IgnoreBackups: o.IgnoreNewerBackups}
 	// A recovery keeps the member's address, even if the start with --force-new-cluster sets another one.
 	e.Settings.PeerURLs = m.ID.PeerURLs
 	e.Dir.MovedFrom = nil
 	return e
 }
 
-// decide gathers the evidence about the other members, and returns start.Decide's step or refusal.
-func (m stoppedMember) decide(ctx context.Context, e *start.Evidence, o Options) (start.Step, error) {
+// decide gathers the evidence about the other members, and returns start.Decide's refusal, if any.
+func (m stoppedMember) decide(ctx context.Context, e *start.Evidence, o Options) error {
 	*e = m.inspect(o)
 	if err := m.readLogs(e, o.Survivors); err != nil {
-		return start.Step{}, err
+		return err
 	}
 
 	if !o.SkipDiscovery {
 		e.Discovery = m.LookUp(ctx)
 	}
 	if err := m.queryPeers(ctx, e); err != nil {
-		return start.Step{}, fmt.Errorf("cannot check whether the other members are running: %w", err)
+		return fmt.Errorf("cannot check whether the other members are running: %w", err)
 	}
 
 	step := start.Decide(*e)
 	if step.Problem.Cause == start.Superseded { // a supervisor repeats --force-new-cluster until the successor is silent
-		return step, errors.Join(step.Problem, m.Dir.MarkSuperseded(step.Problem.Error()))
+		return errors.Join(step.Problem, m.Dir.MarkSuperseded(step.Problem.Error()))
 	}
 	if step.Action != start.Recover {
-		return step, step.Problem
+		return step.Problem
 	}
-	return step, nil
+	return nil
 }
 
 // readLogs adds this member's log and membership, and the logs in the directories of other survivors.

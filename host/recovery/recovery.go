@@ -27,6 +27,11 @@ type Options struct {
 	Survivors []string
 	// SkipDiscovery recovers without asking the hosts that discovery lists.
 	SkipDiscovery bool
+	// Backups has the member's --backup-to, and the settings for access to it. It is not part of the configuration,
+	// because no mistake in it may stop a recovery.
+	Backups config.Config
+	// IgnoreNewerBackups recovers although the backups have changes that the member lacks.
+	IgnoreNewerBackups bool
 	// Confirm is called with the planned result before anything is changed. If it returns an
 	// error, Recover stops. Nil: no confirmation.
 	Confirm  func(Result) error
@@ -35,6 +40,8 @@ type Options struct {
 	forced bool              // by --force-new-cluster
 	newCAs bool              // see chooseCAs
 	onStep func(step string) // called after each step, in tests
+
+	backupsTimeout time.Duration // replaces the constant, in tests
 }
 
 // Result describes what a surviving member becomes.
@@ -54,14 +61,18 @@ type Result struct {
 	NewCAs bool
 	// CAWarning says why the new cluster cannot serve clients with the CAs that it keeps, or is "".
 	CAWarning string
+	// NewerBackups describes the backups that Options.IgnoreNewerBackups gives up, or is "".
+	NewerBackups string
+	// BackupsUnchecked is why the member could not be compared with its backups, or "".
+	BackupsUnchecked string
 	// Finished: Recover finished an earlier, interrupted Recover. Recovered is empty then.
 	Finished bool
 }
 
 // Recover turns a stopped member, whose cluster has lost its quorum permanently, into a new
 // cluster with one member. cfg has its directories, and the certificates for requests to the
-// other members. Recover refuses if a majority still exists, or if another survivor has a newer
-// log. Unless it returns nil, the member's data is unchanged. After a crash, the next start or the
+// other members. Recover refuses if a majority still exists, or if another survivor or the backups
+// are newer. Unless it returns nil, the member's data is unchanged. After a crash, the next start or the
 // next Recover finishes the work or begins again.
 func Recover(ctx context.Context, cfg config.Config, o Options, log zerolog.Logger) (r Result, err error) {
 	h, err := host.New(cfg, log)
@@ -125,21 +136,22 @@ func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err er
 	}
 
 	var e start.Evidence
-	step, err := m.decide(ctx, &e, o)
-	if err != nil {
+	if err := m.decide(ctx, &e, o); err != nil {
 		return r, err
 	}
 
 	next := m.Dir.Successor(m.ID, o.forced)
 	next.Recovered.Peers = e.Dir.Peers
 	r = resultOf(next, m.Dir.Path)
-	r.Whole = step.Complete && !m.ID.Diverged
 	r.Diverged = m.ID.Diverged
 	r.NewCAs = o.newCAs
 	r.CAWarning = caWarning
 
 	err = m.Dir.Recover(next, o.newCAs, o.Progress, func(found offline.Recovered) error {
 		r.Recovered = found
+		if err := decideWithBackups(ctx, e, o, &r); err != nil {
+			return err
+		}
 		return m.confirm(ctx, o, r)
 	}, m.Log)
 	return r, err
@@ -154,8 +166,7 @@ func (m stoppedMember) confirm(ctx context.Context, o Options, r Result) error {
 	if err := o.Confirm(r); err != nil {
 		return err
 	}
-	_, err := m.decide(ctx, new(start.Evidence), o)
-	return err
+	return m.decide(ctx, new(start.Evidence), o)
 }
 
 // resultOf returns the Result that a recovered member's identity describes.

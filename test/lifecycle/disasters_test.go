@@ -203,7 +203,11 @@ func (m *model) mayRecover() bool {
 }
 
 func (w *world) recoverArgs(h *host) []string {
-	return append([]string{"recover", "--yes", "--data-dir", h.dataDir()}, w.secretFlag(h)...)
+	args := append([]string{"recover", "--yes", "--data-dir", h.dataDir()}, w.secretFlag(h)...)
+	if w.destination != "" {
+		args = append(args, "--backup-to", w.location(w.destination))
+	}
+	return args
 }
 
 // discoveryFlags has the flags that recover accepts from a member with --discovery-exec.
@@ -248,6 +252,9 @@ func (w *world) expectRecoverRefused(h *host, flags ...string) string {
 	return out
 }
 
+// acceptLoss is the flag that recover names if the backups are newer than the survivor.
+const acceptLoss = "--ignore-newer-backups"
+
 // recoverWith runs recover on the survivors in turn: it refuses on all but the newest.
 func (w *world) recoverWith(flags []string) {
 	w.halt(syscall.SIGTERM, w.hosts...)
@@ -264,6 +271,9 @@ func (w *world) recoverWith(flags []string) {
 		}
 
 		out, err := w.try(args...)
+		if err != nil && strings.Contains(out, acceptLoss) {
+			out, err = w.try(append(args, acceptLoss)...)
+		}
 		if err == nil {
 			w.recordRecovery(h, out)
 			return

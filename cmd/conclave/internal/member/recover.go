@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"sync"
@@ -22,8 +23,8 @@ func recoverCommand() *cli.Command {
 		Name:  "recover",
 		Usage: "Recover from a permanent loss of quorum",
 		Description: "Creates a new single-member cluster from a surviving member, which must be stopped. The command first contacts the\n" +
-			"other members and the hosts in discovery, and refuses if the cluster still runs or another survivor has newer data.\n" +
-			"It then reports what may be missing and asks for confirmation.\n" +
+			"other members and the hosts in discovery, and refuses if the cluster still runs, or if another survivor or the backups\n" +
+			"have newer data. It then reports what may be missing and asks for confirmation.\n" +
 			"The new cluster keeps the keys, leases, users, roles and CAs. Its IDs are new, and earlier revisions are compacted.\n" +
 			"If every CA has expired, pass a new secret as --cluster-secret-file, and the cluster gets new CAs.\n" +
 			"The old data is kept next to the new data. Afterwards, start the member with its usual settings, and add the others with\n" +
@@ -45,6 +46,8 @@ func recoverCommand() *cli.Command {
 			&cli.StringFlag{Name: "discovery-srv", Usage: "domain with the SRV records, for the same purpose (default: the one that the member last used)"},
 			&cli.StringFlag{Name: "discovery-srv-server", Usage: "DNS server (host:port) that resolves the members' names (default: the system resolver)"},
 			&cli.BoolFlag{Name: "skip-discovery", Usage: "contact only the members that the data directory knows, although the cluster may run on other hosts"},
+			&cli.StringFlag{Name: "backup-to", Usage: "the member's --backup-to, to check whether the backups are newer (default: that of this host's member, even with --data-dir)"},
+			&cli.BoolFlag{Name: "ignore-newer-backups", Usage: "recover although the backups are newer, and lose the writes and revocations that only they have"},
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation"},
 		},
 		Action: session.WithoutArgs(runRecover),
@@ -68,6 +71,8 @@ func runRecover(c *cli.Context) error {
 		}
 		return confirmRecovery(c, r)
 	}}
+	options.Backups = backupSettings(c, member)
+	options.IgnoreNewerBackups = c.Bool("ignore-newer-backups")
 
 	daemon.KeepFilesPrivate()
 	cfg := recoverConfig(c, member)
@@ -85,6 +90,23 @@ func runRecover(c *cli.Context) error {
 	return session.PrintResult(c, "", session.Fields{
 		"name": r.Name, "member_id": printing.ID(r.MemberID), "cluster_id": printing.ID(r.ClusterID), "revision": r.Revision, "previous_data_dir": r.Kept,
 	})
+}
+
+// backupSettings returns the settings that lead to the survivor's backups. If member is nil, those of this host's member
+// are the best guess. A wrong one is harmless, because only backups of the survivor's cluster count.
+func backupSettings(c *cli.Context, member *daemon.Config) daemon.Config {
+	local := session.FindMember(c, session.Search{Service: true})
+	cfg := *cmp.Or(member, &local.Config)
+	if c.String("backup-to") != "" {
+		cfg.BackupTo = c.String("backup-to")
+	}
+
+	if cfg.BackupTo == local.Config.BackupTo {
+		if err := local.UseServiceCredentials(c); err != nil {
+			session.Warn(c, err.Error())
+		}
+	}
+	return cfg
 }
 
 func confirmRecovery(c *cli.Context, r recovery.Result) error {
@@ -164,6 +186,12 @@ func printRecoveryPlan(w io.Writer, r recovery.Result) {
 	}
 	if r.NewCAs && !r.Whole {
 		fmt.Fprintln(w, "Warning: to keep every write, pass a copy of each other member's data directory as --survivor.")
+	}
+	if r.NewerBackups != "" {
+		fmt.Fprintf(w, "Warning: the changes that only the backups have are lost: %s.\n", r.NewerBackups)
+	}
+	if r.BackupsUnchecked != "" {
+		fmt.Fprintf(w, "Warning: cannot check whether the backups are newer than this member: %s. If they are, conclave restore loses less.\n", r.BackupsUnchecked)
 	}
 	if r.CAWarning != "" {
 		fmt.Fprintln(w, "Warning:", r.CAWarning)
