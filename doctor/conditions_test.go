@@ -91,9 +91,15 @@ func TestConditions_outsideOfSituations(t *testing.T) {
 	testhealth.Provoked(t, "no-report", reasonsOf(Unobserved("refused"))...)
 	testhealth.Provoked(t, "setting-ignored", IgnoredSettings([]string{"ETCD_NAME is ignored"}, nil).Conditions...)
 
+	removed := health.HostRemoved.New(health.Args{"cluster": "1"})
+	testhealth.Provoked(t, "host-removed", findingFromError(health.MembershipMismatch, removed, "").Conditions...)
+
 	s := newFixture()
 	s.peer.State = Closed
 	testhealth.Provoked(t, "etcd-peer-stopped", unreachableMembers(t.Context(), etcdFixture{fixture: s}).Conditions...)
+
+	s.peer.NeverStarted = true
+	testhealth.Provoked(t, "peer-never-started", unreachableMembers(t.Context(), s).Conditions...)
 
 	s.space.Path = t.TempDir()
 	testkit.Must(t, os.Mkdir(filepath.Join(s.space.Path, "member.etcd"), 0o700))

@@ -130,6 +130,8 @@ type Answer struct {
 	Overdue bool
 	// Member is the member's report about itself, nil if there is none.
 	Member *Member
+	// NeverStarted: the running cluster lists the member without a name, which it publishes at its first start.
+	NeverStarted bool
 	// NoReport is why a serving member sent none, unless it runs etcd.
 	NoReport string
 }
@@ -185,10 +187,13 @@ func hostNames(ctx context.Context, h Host) Finding {
 // membership compares this member with the running cluster.
 func membership(ctx context.Context, h Host) Finding {
 	member, err := h.Membership(ctx)
-	if err == nil && member == "" {
-		return noResponseFinding(ctx, h, "no member is serving")
+	switch {
+	case err != nil || member != "":
+		return findingFromError(health.MembershipMismatch, err, member)
+	case slices.ContainsFunc(h.Answers(ctx), serves):
+		return Finding{Unknown: "not compared with the running cluster (see the other checks)"}
 	}
-	return findingFromError(health.MembershipMismatch, err, member)
+	return noResponseFinding(ctx, h, "no member is serving")
 }
 
 // unreachableMembers finds the members that do not answer. Before there is a cluster, members that
@@ -216,6 +221,8 @@ func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 			case !formed || a.Own:
 			case h.TakesOver():
 				f.Add(health.EtcdPeerStopped.New(a.args()))
+			case a.NeverStarted:
+				f.Add(health.PeerNeverStarted.New(a.args()))
 			default:
 				f.Add(health.PeerStopped.New(a.args()))
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/internal/health"
 )
 
 // evidence gathers what a start would know.
@@ -90,27 +91,44 @@ func (p *Prober) Membership(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("--data-dir %q belongs to cluster %x, but %s: specify this member's own directory; if that is lost, run \"conclave member readmit NAME\" on the cluster and \"conclave reset\" here, and start with --initial-cluster-state existing", d.host.Dir.Path, known.ClusterID, foreign)
 	}
 
+	leftOut := d.checkRestoreAwaited(ev)
 	switch step := p.decide(); {
 	case start.Local(ev).Action == start.Refuse: // Directory reports it
 	case step.Action == start.Heal:
 		return fmt.Sprintf("rolled back; it sets its data aside, and asks autopilot to add it to cluster %x again", known.ClusterID), nil
 	case step.Action == start.Leave && ev.Settings.CanRejoin && !config.ListsOwnMembers(d.host.Config):
-		return fmt.Sprintf("removed; it asks autopilot to add it to cluster %x again", known.ClusterID), nil
+		return "", removedFrom(known.ClusterID)
 	case step.Action == start.Join && len(step.Cluster) > 0:
 		return fmt.Sprintf("to join cluster %x as member %x", step.Cluster[0].ClusterID, step.Cluster[0].ListedAs.ID), nil
 	case step.Problem.Cause == start.NoMember, step.Problem.Cause == start.NoPeer: // the check service reports it
 	case step.Action == start.Refuse, len(step.Problem.Remedies) > 0:
-		return "", step.Problem
+		return "", nameRestore(ev, step.Problem)
 	case len(step.Cluster) > 0 && step.Cluster[0].ListedAs.ID == 0 && config.ListsOwnMembers(d.host.Config):
 		return fmt.Sprintf(`not a member of cluster %x; it waits for "conclave member add", unless autopilot has removed it`, step.Cluster[0].ClusterID), nil
+	case len(step.Cluster) > 0 && wasRemoved(ev, step.Cluster[0]):
+		return "", removedFrom(step.Cluster[0].ClusterID)
 	case len(step.Cluster) > 0:
 		return fmt.Sprintf("not a member; it asks autopilot to add it to cluster %x", step.Cluster[0].ClusterID), nil
 	case len(step.Conflicts) > 0:
-		return "", step.Conflicts[0]
+		return "", nameRestore(ev, step.Conflicts[0])
+	case leftOut != nil:
+		return "", leftOut
+	case step.Late:
+		return fmt.Sprintf("never started; cluster %x has formed without this host, and waits for it", known.ClusterID), checkFounderBackups(ctx, d.host.Config)
 	case step.Action == start.Resume && len(ev.ClusterPeers()) > 0, step.Action == start.Resume && p.survey().running != nil:
 		return fmt.Sprintf("member %x of cluster %x", known.Self, known.ClusterID), nil
 	case d.host.Fresh && !known.Joins:
 		return "", checkFounderBackups(ctx, d.host.Config)
 	}
 	return "", nil
+}
+
+// wasRemoved reports whether the cluster of a peer has had this host as a member, and no longer lists it.
+func wasRemoved(ev start.Evidence, peer start.Peer) bool {
+	wasMember := ev.Dir.Content == start.Removed || (ev.Record != nil && peer.Is(ev.Record.Cluster))
+	return wasMember && peer.ListedAs.ID == 0
+}
+
+func removedFrom(cluster uint64) error {
+	return health.HostRemoved.New(health.Args{"cluster": fmt.Sprintf("%x", cluster)})
 }

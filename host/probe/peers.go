@@ -145,6 +145,11 @@ func (d *dryRun) surveyNewMembers(ctx context.Context, probe *peerProbe, s surve
 		return notExpectedToRun || slices.ContainsFunc(s.answers, func(a doctor.Answer) bool { return hasURL(m, a.URL) })
 	})
 	s.answers = append(s.answers, probe.probeAll(ctx, d.withNames(added)).answers...)
+
+	for i, a := range s.answers {
+		unnamed := func(m bootstrap.Member) bool { return m.Name == "" && hasURL(m, a.URL) }
+		s.answers[i].NeverStarted = slices.ContainsFunc(s.running.Members, unnamed)
+	}
 	return s
 }
 

@@ -50,6 +50,12 @@ var (
 		Message:  "this host does not match the membership of the running cluster",
 		Remedies: remedies{asReported},
 	})
+	HostRemoved = declare(Kind{
+		Code:     "host-removed",
+		Severity: Note,
+		Message:  "this host's member was removed from cluster {cluster}; while the host runs, it asks autopilot to add it again",
+		Remedies: remedies{do("to see whether it is a standby, or what autopilot is waiting for, on a member's host").RunOnHost("conclave", "status")},
+	})
 	SchemesMixed = declare(Kind{
 		Code:     "schemes-mixed",
 		Severity: Failure,
@@ -97,6 +103,12 @@ var (
 		Severity: Failure,
 		Message:  "{member} ({url}): connection refused",
 		Remedies: remedies{do("start that member, or open the port in its firewall"), startEmptied, readmitEmptied},
+	})
+	PeerNeverStarted = declare(Kind{
+		Code:     "peer-never-started",
+		Severity: Failure,
+		Message:  "{member} ({url}) has never started in this cluster: connection refused",
+		Remedies: remedies{do("for the cause and the next step, on that host").RunOnHost("conclave", "doctor"), checkNetwork},
 	})
 	PeerUnreachable = declare(Kind{
 		Code:     "peer-unreachable",

@@ -42,10 +42,10 @@ func (p *doctorTarget) screen(c *cli.Context, results []doctor.Result) doctorScr
 	}
 
 	// That check needs the member's URLs and the peers' responses, so neither can block now.
-	portsChecked := slices.ContainsFunc(results, func(r doctor.Result) bool { return r.Check == "ports" && r.State == doctor.OK })
-	if portsChecked && !p.host.TakesOver() {
+	if s.hasState("ports", doctor.OK) && !p.host.TakesOver() {
 		peer, client := probe.ListenURLs(p.host)
 		known, _ := p.host.Peers(c.Context) // the check has passed
+		s.explainNeverStarted(p.settings.Config.WithDefaults().DataDir, known)
 		s.explainNetwork(hostNetwork{
 			listenPeer: peer, listenClient: client, answers: p.host.Answers(c.Context),
 			waitsForMore: known.Missing != "" || p.isStandby(c, known) || s.restoring,
@@ -110,6 +110,21 @@ func (s *doctorScreen) explainStopped(dataDir string) {
 	}
 }
 
+// explainNeverStarted is explainStopped for a host without a member.
+func (s *doctorScreen) explainNeverStarted(dataDir string, known doctor.Peers) {
+	mayLackVolume := known.Emptied && !s.hasState("membership", doctor.OK)
+	hasRun := s.stopped || known.Formed || mayLackVolume
+	if hasRun || s.waiting != "" || !durable.IsUnlocked(dataDir) {
+		return
+	}
+
+	s.stopped = true
+	s.causes = append(s.causes, health.Condition{
+		Message:  "The member on this host has not been started yet, or its start has failed.",
+		Remedies: []problem.Remedy{problem.Do("if you have started it, read its log (with systemd: journalctl -u conclave); otherwise start it once no check fails")},
+	})
+}
+
 // hostNetwork describes the listeners and connections of this host.
 type hostNetwork struct {
 	listenPeer, listenClient []string
@@ -137,6 +152,7 @@ func (s *doctorScreen) explainNetwork(n hostNetwork) {
 	advertised := strings.Join(own, ",")
 	isRemote := len(own) > 0 && others > 0 && !config.OnlyLocal(own)
 	hasSymptom := s.waiting != "" || !doctor.Passed(s.results) // a proxy may forward to localhost
+	isExplained := s.hasState("membership", doctor.Failed) || s.hasCondition(health.HostRemoved)
 	switch {
 	case !isRemote || !hasSymptom:
 	case config.OnlyLocal(n.listenPeer):
@@ -144,7 +160,7 @@ func (s *doctorScreen) explainNetwork(n hostNetwork) {
 			Message:  fmt.Sprintf("This member listens for peers only on localhost (--listen-peer-urls %s), but they connect to %s.", strings.Join(n.listenPeer, ","), advertised),
 			Remedies: []problem.Remedy{problem.Do("unless a proxy forwards to it, set that flag to an address of this host, and restart the member")},
 		})
-	case s.waiting != "" && !n.waitsForMore && responding == others:
+	case s.waiting != "" && !n.waitsForMore && responding == others && !isExplained:
 		s.causes = append(s.causes, health.Condition{
 			Message:  "The other hosts may not reach this one, although it reaches them.",
 			Remedies: []problem.Remedy{problem.Do("if this persists, allow their connections to %s in the firewalls; conclave doctor on another host tests that", advertised)},
@@ -155,6 +171,10 @@ func (s *doctorScreen) explainNetwork(n hostNetwork) {
 		s.remarks = append(s.remarks, health.Condition{Message: "with these settings, clients can connect only from this host. For other hosts, " +
 			"set --listen-client-urls and --advertise-client-urls, but only with TLS and authentication, or on a trusted network"})
 	}
+}
+
+func (s *doctorScreen) hasState(check, state string) bool {
+	return slices.ContainsFunc(s.results, func(r doctor.Result) bool { return r.Check == check && r.State == state })
 }
 
 func (s *doctorScreen) hasCondition(kind health.Kind) bool {

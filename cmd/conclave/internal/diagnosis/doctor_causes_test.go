@@ -119,3 +119,39 @@ func TestDescribeRenewal(t *testing.T) {
 		}
 	}
 }
+
+func TestExplainNetwork_yieldsToMembership(t *testing.T) {
+	for _, cause := range []health.Condition{health.MembershipMismatch.Text("left out of a restore"), health.HostRemoved.New(health.Args{"cluster": "1"})} {
+		s := doctorScreen{waiting: "waiting", results: []doctor.Result{failedWith("membership", cause)}}
+		s.explainNetwork(hostNetwork{
+			listenPeer: []string{"http://0.0.0.0:2380"}, listenClient: []string{"http://0.0.0.0:2379"},
+			answers: []doctor.Answer{{URL: "http://192.0.2.1:2380", Own: true, State: doctor.Waits}, {URL: "http://192.0.2.2:2380", State: doctor.Waits}},
+		})
+		if len(s.causes) > 0 {
+			t.Errorf("%s:\n%s", cause.Code, render(t, s))
+		}
+	}
+}
+
+func TestExplainNeverStarted(t *testing.T) {
+	for name, tt := range map[string]struct {
+		screen doctorScreen
+		known  doctor.Peers
+		want   bool
+	}{
+		"a new host":      {want: true},
+		"it is starting":  {screen: doctorScreen{waiting: "waiting"}},
+		"it has stopped":  {screen: doctorScreen{stopped: true}},
+		"it has run":      {known: doctor.Peers{Formed: true}},
+		"its disk is new": {known: doctor.Peers{Emptied: true}},
+		"a restored cluster awaits it": {
+			screen: doctorScreen{results: []doctor.Result{{Check: "membership", State: doctor.OK}}}, known: doctor.Peers{Emptied: true}, want: true,
+		},
+	} {
+		tt.screen.explainNeverStarted(t.TempDir(), tt.known)
+		screen := render(t, tt.screen)
+		if strings.Contains(screen, "has not been started yet") != tt.want || (tt.want && strings.Contains(screen, "No problems found")) {
+			t.Errorf("%s:\n%s", name, screen)
+		}
+	}
+}

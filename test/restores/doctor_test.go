@@ -1,0 +1,71 @@
+package restores_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/test/testproc"
+)
+
+// awaitDoctor waits until the doctor on a host prints all texts in the line of a check.
+func (f *fleet) awaitDoctor(m *testproc.Member, check string, texts ...string) {
+	f.t.Helper()
+	command := slices.Concat([]string{testproc.Binary(f.t), "doctor"}, m.Flags(), f.settingsOf(m))
+	testkit.UntilNoError(f.t, time.Minute, "the doctor to say "+texts[0], func() error {
+		out, _ := testproc.Try(m.Home, "", command...)
+		for line := range strings.Lines(out) {
+			lacks := func(text string) bool { return !strings.Contains(line, text) }
+			if !lacks(" "+check+" ") && !slices.ContainsFunc(texts, lacks) {
+				return nil
+			}
+		}
+		return errors.New(out)
+	})
+}
+
+func TestDoctor_forgottenHost(t *testing.T) {
+	f := newFleet(t, 3)
+	f.start(f.Members...)
+	f.AwaitReady()
+	written := f.writeAndShip()
+
+	forgotten := f.Members[2]
+	f.Kill()
+	f.restore(f.Members[:2])
+	f.awaitDoctor(forgotten, "membership", "left out of a restore", "failed", `run "conclave restore`)
+	f.start(forgotten)
+	f.Members[0].Proc.AwaitOutput(time.Minute, "the old cluster still runs")
+	f.awaitDoctor(forgotten, "membership", "left out of a restore", "failed")
+
+	f.Kill(forgotten)
+	f.restore(f.Members[2:])
+	f.wantRestored(written, f.Members...)
+	f.awaitDoctor(forgotten, "membership", "of cluster", "ok ")
+}
+
+func TestDoctor_neverStartedHost(t *testing.T) {
+	f := newFleet(t, 3)
+	f.start(f.Members[:2]...)
+	f.awaitDoctor(f.Members[2], "membership", "never started", "ok ")
+	f.awaitDoctor(f.Members[0], "members", "has never started", "failed")
+
+	f.start(f.Members[2])
+	f.AwaitReady()
+	f.Kill(f.Members[2])
+	f.awaitDoctor(f.Members[0], "members", "): connection refused", "start that member")
+}
+
+func TestDoctor_removedHost(t *testing.T) {
+	f := newFleet(t, 3)
+	f.useAutopilot()
+	f.start(f.Members...)
+	f.AwaitReady()
+
+	removed := f.Members[2]
+	f.Members[0].Retry("removed", testproc.Binary(t), "member", "remove", removed.Name)
+	f.awaitDoctor(removed, "membership", "was removed from cluster")
+}
