@@ -196,6 +196,7 @@ var actions = []action{
 		precondition: func(m *model, _ string) bool { return m.backup != nil && !m.backup.diverged && m.quorum() }},
 	{name: "restore-from-file", weight: 12, targets: []string{keepCAs, newCAs}, do: (*world).restoreFromFile,
 		precondition: (*model).mayRestoreFromFile},
+	{name: "restore-over-old-data", weight: 12, do: (*world).restoreOverOldData, precondition: (*model).mayRestoreOverOldData},
 	{name: "restore-from-directory", weight: 16, targets: []string{keepCAs, newCAs}, do: (*world).restoreFromDirectory,
 		precondition: (*model).mayRestoreFromDirectory},
 	{name: "recover", weight: 15, restoresQuorum: true, do: (*world).recoverQuorum,

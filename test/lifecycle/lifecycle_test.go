@@ -96,6 +96,7 @@ var longRegressions = map[string]string{
 	"reusedWithoutSecret":    "form 3; forget-secret; roll-back-all-but-paused m1; readmit m1; reset-and-rejoin m1; reuse-host m3",
 	"rotationDuringUpgrade":  "form previous; upgrade m3; rotate-ca",
 	"snapshotsAndBackups":    "form 1; issue alice; back-up; enable-backups; revoke alice; restore-from-directory keep; back-up; restore-from-file keep; restore-from",
+	"restoreOverOldData":     "form 3; issue alice; back-up; revoke alice; rotate-secret; restore-over-old-data; issue bob; back-up; delete-user bob; evict m3; rotate-secret; restore-over-old-data",
 	"snapshotsOfTwoClusters": "form 1; back-up; restore-from-file keep; back-up; restore 3; back-up; restore-from-directory keep",
 	"snapshotsWithAutopilot": "form-with-autopilot; back-up; restore-from-directory keep; evict m2; restore-from-file new",
 	"survivorReboots":        "form-with-autopilot; grow m4; stop m3; wipe m1; wipe m2; wipe-host m4; start-outsiders; watch-outsiders; start m3; recover",

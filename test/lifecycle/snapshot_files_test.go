@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/conclave-kv/conclave/test/testproc"
 )
@@ -61,6 +62,39 @@ func (w *world) restoreFromDirectory(cas string) {
 	}
 	hosts := w.prepareRestore(*w.shipped, cas)
 	w.checkChoice(w.startRestore(hosts, "--restore-from", w.path(snapshotDir), casFlag, cas), w.destination)
+}
+
+func (m *model) mayRestoreOverOldData(string) bool {
+	continuesBackup := m.backup != nil && !m.backup.diverged && m.backup.upgraded
+	return continuesBackup && m.allUp() && m.secret != "" && m.destination == ""
+}
+
+// restoreOverOldData restores the snapshot file on hosts that still have their data. That loses the later writes,
+// but certificates, revocations and keys stay as they are.
+func (w *world) restoreOverOldData(string) {
+	hosts := w.hostsWhere((*host).up)
+	writeAfterBackup := newestWrite(w.writers.Acknowledged())
+	w.halt(syscall.SIGKILL, w.hosts...)
+
+	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return w.backup.writes })
+	w.auth = w.auth || w.backup.auth
+	w.clusterSize = len(hosts)
+	w.recoverAdvice = ""
+	w.backup.diverged = true
+	w.disks = nil
+	w.restoredOn(hosts)
+	w.seedTarget()
+	for _, h := range hosts {
+		w.installSecret(h, w.secret)
+		h.hasCopy = false
+		h.clone = nil
+		h.lastKnownState = cluster{}
+		h.setInitialCluster(hosts, "new")
+	}
+
+	w.requestRestore(hosts, "--restore-from", w.path(w.backup.file), casFlag, keepCAs)
+	w.settle()
+	w.checkSnapshotState(writeAfterBackup)
 }
 
 // prepareRestore destroys all disks, and returns the hosts that must restore a state. New CAs get a new secret.
