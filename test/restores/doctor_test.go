@@ -66,6 +66,12 @@ func TestDoctor_removedHost(t *testing.T) {
 	f.AwaitReady()
 
 	removed := f.Members[2]
+	removed.Proc.Stop() // autopilot would add a running host again
 	f.Members[0].Retry("removed", testproc.Binary(t), "member", "remove", removed.Name)
+	f.awaitDoctor(removed, "membership", "was removed from cluster")
+
+	// Without its data, only the host record shows that it was a member.
+	reset := slices.Concat([]string{testproc.Binary(t), "reset", "--yes"}, removed.Flags(), f.settingsOf(removed))
+	testproc.Run(t, removed.Home, reset...)
 	f.awaitDoctor(removed, "membership", "was removed from cluster")
 }
