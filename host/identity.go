@@ -87,14 +87,16 @@ func (h *Host) RecordStart() {
 	}, "cannot record this start in the data directory")
 }
 
-// RecordStarted records that the member may vote from here on, whether it has the built-in CA, and the client URLs
-// for commands on this host. Only the record changes, because other goroutines already read ID.
+// RecordStarted records that the member may vote from here on, whether it has the built-in CA, and its client URLs
+// and backups for commands on this host. Only the record changes, because other goroutines already read ID.
 func (h *Host) RecordStarted(builtInCA bool) error {
 	recorded := h.Recorded()
 	sameCA := recorded.BuiltInCA != nil && *recorded.BuiltInCA == builtInCA
 	sameURLs := slices.Equal(recorded.ClientURLs, h.ID.ClientURLs) && recorded.MovedFrom == ""
 	samePorts := slices.Equal(recorded.PublishedPorts, h.ID.PublishedPorts)
-	if h.ID.Started && sameCA && sameURLs && samePorts {
+	backupTo := config.PublicValue("backup-to", config.AbsoluteLocation(h.Config.BackupTo))
+	sameSettings := sameCA && sameURLs && samePorts && recorded.BackupTo == backupTo
+	if h.ID.Started && sameSettings {
 		return nil
 	}
 
@@ -104,6 +106,7 @@ func (h *Host) RecordStarted(builtInCA bool) error {
 		id.ClientURLs = h.ID.ClientURLs
 		id.PublishedPorts = h.ID.PublishedPorts
 		id.MovedFrom = ""
+		id.BackupTo = backupTo
 	}
 	if !h.ID.Started {
 		return h.Record(change)

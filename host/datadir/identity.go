@@ -66,6 +66,8 @@ type Identity struct {
 	QuorumAt time.Time `json:"quorum_at,omitzero"`
 	// Discovery is how the member last found its peers.
 	Discovery config.Discovery `json:"discovery,omitzero"`
+	// BackupTo is the --backup-to of the last start, without secrets. With it, a recovery finds the backups without a flag.
+	BackupTo string `json:"backup_to,omitempty"`
 	// Unconfigured: the member formed its cluster alone, because no source of peers was set.
 	Unconfigured bool `json:"unconfigured,omitempty"`
 	// Learners are those of Members that have no vote, and may never have started. Only a

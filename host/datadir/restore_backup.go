@@ -50,7 +50,8 @@ func originOf(cause branch.Cause, cluster uint64, imported fsm.Imported, bump ui
 	}
 	parent := branch.ParseRecord(imported.Branch.Record)
 	parent.ID = cmp.Or(imported.Branch.ID, imported.Predecessor)
-	fork := branch.Mark{Index: imported.Index, Revision: imported.Revision - int64(bump), Time: time.Now().UTC().Truncate(time.Second)}
+	// A state that never had a key is at revision 1, but is raised from 0.
+	fork := branch.Mark{Index: imported.Index, Revision: max(imported.Revision-int64(bump), 1), Time: time.Now().UTC().Truncate(time.Second)}
 	return new(parent.Child(cause, cluster, fork, imported.Revision))
 }
 

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -138,6 +139,10 @@ func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err er
 	var e start.Evidence
 	if err := m.decide(ctx, &e, o); err != nil {
 		return r, err
+	}
+
+	if !o.forced {
+		o.Backups.BackupTo = cmp.Or(o.Backups.BackupTo, m.ID.BackupTo)
 	}
 
 	next := m.Dir.Successor(m.ID, o.forced)
