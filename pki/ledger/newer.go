@@ -38,19 +38,7 @@ func Replace(tx, newer *bbolt.Tx, now int64) error {
 		}
 	}
 
-	for _, name := range Buckets(newer) {
-		if err := digest.VerifyBucket(newer, name); err != nil {
-			return err
-		}
-		if _, err := digest.Create(tx, name); err != nil {
-			return err
-		}
-		// The values must outlive the transaction that they are read from.
-		if err := newer.Bucket(name).ForEach(func(k, v []byte) error { return digest.Put(tx, name, k, bytes.Clone(v)) }); err != nil {
-			return err
-		}
-	}
-	return nil
+	return digest.Copy(tx, newer, Buckets(newer))
 }
 
 // Buckets returns the names of the ledger's buckets in a state file.

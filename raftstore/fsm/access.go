@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
@@ -54,28 +54,9 @@ func ExtractAccess(path, to string) error {
 
 	err = viewSnapshot(path, func(from *bbolt.Tx) error {
 		names := slices.Concat(auth.AccessBuckets(), ledger.Buckets(from), [][]byte{bucketConclave})
-		return boltfile.Update(db, func(tx *bbolt.Tx) error { return copyBuckets(tx, from, names) })
+		return boltfile.Update(db, func(tx *bbolt.Tx) error { return digest.Copy(tx, from, names) })
 	})
 	return errors.Join(err, db.Close())
-}
-
-// copyBuckets copies the named buckets that exist, without their digests.
-func copyBuckets(tx, from *bbolt.Tx, names [][]byte) error {
-	for _, name := range names {
-		source := from.Bucket(name)
-		if source == nil {
-			continue
-		}
-
-		target, err := tx.CreateBucket(name)
-		if err != nil {
-			return err
-		}
-		if err := source.ForEach(func(k, v []byte) error { return target.Put(k, bytes.Clone(v)) }); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // Succeeds returns an error unless a is earlier, or a later state of it. now is in seconds since 1970.

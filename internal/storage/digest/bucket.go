@@ -218,3 +218,25 @@ func TotalWithout(tx *bbolt.Tx, bucket []byte) (Sum, error) {
 	}
 	return total, err
 }
+
+// Copy verifies those of the named buckets that another file has, and writes their records to tx.
+func Copy(tx, from *bbolt.Tx, buckets [][]byte) error {
+	for _, name := range buckets {
+		source := from.Bucket(name)
+		if source == nil {
+			continue
+		}
+		if err := VerifyBucket(from, name); err != nil {
+			return err
+		}
+
+		if _, err := Create(tx, name); err != nil {
+			return err
+		}
+		// The values must outlive the transaction that they are read from.
+		if err := source.ForEach(func(k, v []byte) error { return Put(tx, name, k, bytes.Clone(v)) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
