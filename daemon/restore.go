@@ -112,9 +112,8 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 	var loggedReason string
 	for {
 		r.published.Store(new(r.status))
-		branchSelected := r.host.Config.RestoreIncarnation != ""
 		r.peers = r.fetchStatuses(ctx)
-		next := restore.Decide(r.status, r.peers, branchSelected)
+		next := restore.Decide(r.status, r.peers, r.host.Config.RestoreMajority)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

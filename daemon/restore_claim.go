@@ -26,7 +26,7 @@ func (r *restorer) checkRestorePeer(h mesh.Hello) error {
 
 // restoredByAll reports whether --restore-from has restored this member on the condition that all hosts take part.
 func (r *restorer) restoredByAll() bool {
-	return r.host.ID.Restore.ByAgreement() && r.host.Config.RestoreIncarnation == ""
+	return r.host.ID.Restore.ByAgreement() && !r.host.Config.RestoreMajority
 }
 
 // claimRestore stores the claim of a restore at --backup-to before this member first votes. The source

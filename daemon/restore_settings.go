@@ -15,6 +15,9 @@ func (r *restorer) emptyStatus() *restore.Status {
 	if c.RestoreCopy {
 		settings += ", with --restore-copy"
 	}
+	if c.RestoreMajority {
+		settings += ", with --restore-majority"
+	}
 	if c.RestoreExactAccess {
 		settings += ", with --restore-exact-access"
 	}

@@ -54,7 +54,7 @@ func useSettings(_ int, c *daemon.Config) {
 		c.ForceNewCluster, c.StrictReconfigCheck, c.ServeAsLearner, c.Autopilot, c.EnableDiscovery, c.AdoptCA,
 		c.InitialCorruptCheck, c.CompactHashCheck, c.AutoRepair, c.BackgroundDefrag, c.CompressValues, c.PreVote,
 		c.ClientCertOptional, c.EnableGRPCGateway, c.EnableConsole, c.SocketReusePort, c.SocketReuseAddress, c.EnablePprof,
-		c.EnableLogRotation, c.AuditFailClosed, c.BackupContinuous, c.RestoreCopy, c.RestoreExactAccess, c.RestoreDryRun, c.ClientTLS.ClientCertAuth,
+		c.EnableLogRotation, c.AuditFailClosed, c.BackupContinuous, c.RestoreCopy, c.RestoreExactAccess, c.RestoreMajority, c.RestoreDryRun, c.ClientTLS.ClientCertAuth,
 		c.ClientTLS.SkipClientSANVerify, c.ClientTLS.AutoTLS, c.DiscoveryCluster.InsecureTransport,
 		c.DiscoveryCluster.InsecureSkipVerify,
 	}

@@ -57,7 +57,7 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 			Name: cmp.Or(id.Name, c.Name), NameSet: h.UserConfig.Name != "", PeerURLs: id.PeerURLs,
 			Existing: c.InitialClusterState == config.ClusterStateExisting, Auto: c.InitialClusterState == config.ClusterStateAuto,
 			NeedsConsent: config.UsesConsent(*c), Autopilot: c.Autopilot, CanRejoin: c.Autopilot && (c.ClusterSecretFile != "" || c.PeerTLS.Given()),
-			JoinToken: c.JoinTokenFile != "", Restore: c.RestoreFrom != "", RestoreIncarnation: c.RestoreIncarnation != "",
+			JoinToken: c.JoinTokenFile != "", Restore: c.RestoreFrom != "", RestoreMajority: c.RestoreMajority,
 			AnySecretAge:    config.AllowsAnySecretAge(*c),
 			OwnCertificates: !h.secretProtectsPeers() && c.PeerTLS.Given(),
 			Timeout:         c.DiscoveryTimeout, NoPeerTimeout: c.DiscoveryTimeout, ElectionTimeout: c.ElectionTimeout,

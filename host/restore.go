@@ -121,18 +121,30 @@ func (h *Host) keepCAs(built restore.Result) (bool, error) {
 		return false, err
 	}
 	if err := h.checkSecretDecrypts(built.Trust); err != nil {
-		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s.\n"+
-			"That is the newest state that this host knows, whatever time you restore: it needs the new secret of a rotation before then, and the old secret of a later one.\n"+
-			"If another host's data has that later rotation, copy its before-reset directory into this host's data directory, and keep the new secret.\n"+
-			"If you have a recovery key or a host key instead, use conclave snapshot restore --keep-cas: see docs/recovery.md.\n"+
-			"Only if you have none of these, or if that secret has leaked or a host was evicted after the backup, %s",
-			err, built.KnownUntil(time.UTC), newSecret+replace)
+		return false, secretAdvice(err, built, newSecret+replace)
 	}
 	if built.Unknown != "" && h.Config.RestoreCAs != config.RestoreCAsKeep {
 		return false, fmt.Errorf("certificates that were revoked after %s would be valid again, because %s; pass --restore-cas %s to accept that, or %s",
 			built.KnownUntil(time.UTC), built.Unknown, config.RestoreCAsKeep, replace)
 	}
 	return true, nil
+}
+
+// secretAdvice explains an error of checkSecretDecrypts. lastResort says how to replace the CAs.
+func secretAdvice(err error, built restore.Result, lastResort string) error {
+	if built.OldAccess.Exists() {
+		return fmt.Errorf("cannot keep the built-in CAs: %w; set --cluster-secret-file to the secret that the cluster had at %s.\n"+
+			"After an eviction or cluster-secret forget, it had none. With a recovery key or a host key, use conclave snapshot restore --keep-cas --revocations-from, and the old data: see docs/recovery.md.\n"+
+			"Otherwise, %s", err, built.KnownUntil(time.UTC), lastResort)
+	}
+
+	return fmt.Errorf("cannot keep the built-in CAs of the backup: %w.\n"+
+		"If the secret was rotated after the backup, and another host still has its data, copy that host's before-reset directory into this host's data directory.\n"+
+		"Otherwise, set --cluster-secret-file to the secret that the cluster had at %s.\n"+
+		"That is the end of the backup, whatever time you restore: it needs the new secret of a rotation before then, and the old secret of a later one.\n"+
+		"If you have a recovery key or a host key instead, use conclave snapshot restore --keep-cas: see docs/recovery.md.\n"+
+		"Only if you have none of these, or if that secret has leaked or a host was evicted after the backup, %s",
+		err, built.KnownUntil(time.UTC), lastResort)
 }
 
 // A Restore is a state from backups, and what this host's old data knows beyond them.
@@ -190,11 +202,11 @@ func (h *Host) DescribeRestore(r Restore) (facts, warnings []string) {
 		if r.OldAccess == r.Survey.Access {
 			source = r.Survey.Source
 		}
-		facts = append(facts, fmt.Sprintf("Access that was removed after the backup stays removed, as the data in %s records it up to revision %d",
+		facts = append(facts, fmt.Sprintf("The removals of access that the data in %s records, up to revision %d, stay in effect",
 			source, r.OldAccess.Revision))
 	}
 	if len(r.RevokedLater) > 0 {
 		facts = append(facts, "To undo those changes too, as after a mistake or a break-in, pass --restore-exact-access on all hosts")
 	}
-	return append(facts, r.Survey.Ignored...), append(warnings, r.Survey.Unreadable...)
+	return append(facts, r.Survey.Ignored...), append(warnings, r.Survey.Warnings...)
 }

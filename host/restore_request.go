@@ -55,6 +55,7 @@ func ApplyRequest(c config.Config, r *datadir.RestoreRequest) config.Config {
 		c.RestoreTo = r.To
 		c.RestoreCAs = r.CAs
 		c.RestoreIncarnation = r.Incarnation
+		c.RestoreMajority = r.Majority
 		c.RestoreCopy = r.Copy
 		c.RestoreExactAccess = r.ExactAccess
 		c.RestoreKeyFile = r.KeyFile

@@ -231,7 +231,7 @@ func waitReason(self Status, peers, present []Status, majority bool) string {
 
 	reason := fmt.Sprintf("%d of %d hosts respond; missing %s", len(present)+1, len(peers)+1, strings.Join(missing, ", "))
 	if haveMajority {
-		reason += "; if they are permanently lost, pass --restore-incarnation with the ID that --restore-dry-run shows"
+		reason += "; if they are permanently lost, pass --restore-majority, and --restore-incarnation with the ID that --restore-dry-run shows"
 	}
 	return reason
 }

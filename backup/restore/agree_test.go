@@ -35,7 +35,7 @@ func TestDecide(t *testing.T) {
 	}{
 		"alone":                       {empty, nil, false, List, ""},
 		"all empty":                   {empty, []Status{empty, empty}, false, List, ""},
-		"one absent":                  {empty, []Status{empty, absent}, false, Wait, "--restore-incarnation"},
+		"one absent":                  {empty, []Status{empty, absent}, false, Wait, "--restore-majority"},
 		"one absent, named":           {empty, []Status{empty, absent}, true, List, ""},
 		"minority, named":             {empty, []Status{absent, absent}, true, Wait, "1 of 3"},
 		"half, named":                 {empty, []Status{empty, absent, absent}, true, Wait, "2 of 4"},
@@ -125,7 +125,7 @@ type simulation struct {
 	*testing.T
 	rng             *rand.Rand
 	hosts           []*simHost
-	incarnationFlag int // --restore-incarnation, which stays in the configuration
+	incarnationFlag int // --restore-incarnation with --restore-majority, which stay in the configuration
 	newest          int // cluster; all earlier ones have a record
 	faults          bool
 	diskLost        bool

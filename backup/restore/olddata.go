@@ -53,6 +53,10 @@ func (a Access) newerThan(b Access) bool {
 // ErrNotLater means that a member's data is not later than the backups, or is of a cluster that theirs has replaced.
 var ErrNotLater = errors.New("it is not later than the backup")
 
+// ErrEarlierFork means that a member's cluster came from the backups' cluster before the restored state. What it lacks
+// may have been removed, or may not have existed yet.
+var ErrEarlierFork = errors.New("its cluster was restored or recovered from an earlier state")
+
 // WantsAccess reports whether the restore keeps the removals of access that old data records.
 func (r Result) WantsAccess() bool { return !r.Copy && !r.ExactAccess }
 
@@ -82,7 +86,7 @@ func (r Result) CheckLineage(origin branch.Record, end branch.Mark) (successor b
 		restored = r.End
 	}
 	if comparePositions(fork, restored) < 0 {
-		return false, errors.New("its cluster was restored or recovered from an earlier state")
+		return false, ErrEarlierFork
 	}
 	return true, nil
 }
@@ -91,8 +95,9 @@ func comparePositions(m branch.Mark, p segment.Point) int {
 	return cmp.Or(cmp.Compare(m.Revision, p.Revision), cmp.Compare(m.Index, p.Index))
 }
 
-// CheckAccess returns an error if a file from fsm.ExtractAccess lacks changes that the backups have.
-func (r *Result) CheckAccess(file string, now time.Time) error {
+// CheckAccess returns an error if a file from fsm.ExtractAccess lacks changes that the backups have. successor is
+// the result of CheckLineage.
+func (r *Result) CheckAccess(file string, successor bool, now time.Time) error {
 	newest, err := r.newestAccess()
 	if err != nil {
 		return err
@@ -100,6 +105,10 @@ func (r *Result) CheckAccess(file string, now time.Time) error {
 	later, err := fsm.ReadAccess(file)
 	if err != nil {
 		return err
+	}
+
+	if successor {
+		return later.Replaces(newest, now.Unix())
 	}
 	return later.Succeeds(newest, now.Unix())
 }

@@ -201,7 +201,7 @@ var bootstrapDecisions = []decisionCase{
 		e.Peers = append(e.Peers, Peer{URL: v6})
 	}, Form, "", 0},
 	{"restore, and silence", emptyHost, func(e *Evidence) { e.Settings.Restore = true }, Wait, SilentHosts, UnlistHosts},
-	{"restore of a named incarnation", emptyHost, func(e *Evidence) { e.Settings.Restore, e.Settings.RestoreIncarnation = true, true }, Restore, "", 0},
+	{"restore by a majority", emptyHost, func(e *Evidence) { e.Settings.Restore, e.Settings.RestoreMajority = true, true }, Restore, "", 0},
 	{"refused by the founders", emptyHost, func(e *Evidence) { e.Refusal = "the lists differ" }, Refuse, Disagreement, 0},
 	{"only another cluster responds", emptyHost, func(e *Evidence) {
 		e.Settings.NeedsConsent = true

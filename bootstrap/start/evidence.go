@@ -61,8 +61,8 @@ type Settings struct {
 	// UnprotectedDiscovery is the flag of a source that lists only addresses, if no setting provides certificates
 	// or asks for plaintext. DefaultSecret is where a start looks for the cluster secret.
 	UnprotectedDiscovery, DefaultSecret string
-	// Restore is set by --restore-from or a Request, and RestoreIncarnation by --restore-incarnation.
-	Restore, RestoreIncarnation bool
+	// Restore is set by --restore-from or a Request, and RestoreMajority by --restore-majority.
+	Restore, RestoreMajority bool
 	// Request is the restore request, or nil. Existing, Auto and Restore already reflect it.
 	Request *Request
 	// Timeout is --discovery-timeout. NoPeerTimeout bounds a join while every address refuses connections.

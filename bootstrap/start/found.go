@@ -37,7 +37,7 @@ func respectSilence(e Evidence) Step {
 
 	if e.Settings.Restore { // the backups are evidence of a cluster, but the hosts in old host records may be gone
 		missing = filter(missing, func(p Peer) bool { return e.inDiscovery(p) && p.unreachable() })
-		if len(missing) == 0 || e.Settings.RestoreIncarnation {
+		if len(missing) == 0 || e.Settings.RestoreMajority {
 			return Step{}
 		}
 		extraAdvice := ""

@@ -96,7 +96,7 @@ func (e Evidence) oldClusterMayExist(successors []Peer) bool {
 	recoveredInPlace := slices.ContainsFunc(successors, func(p Peer) bool {
 		return slices.Contains(p.Recovered.From, e.Record.ClusterID) && hasURL(urlsOf(e.Record.Peers), p.URL)
 	})
-	if recoveredInPlace || e.Settings.RestoreIncarnation { // an operator has given up the silent hosts
+	if recoveredInPlace || e.Settings.RestoreMajority { // an operator has given up the silent hosts
 		return false
 	}
 	return e.Record.Unused != "" || slices.ContainsFunc(e.Peers, func(p Peer) bool {

@@ -82,9 +82,9 @@ func (e Evidence) ForgoesRestore(s Step) bool {
 // adviceMajority says how to restore without all hosts.
 func (s Settings) adviceMajority() string {
 	if s.requested() {
-		return `stop the others, and repeat "conclave restore" with --restore-incarnation and the ID in its preview`
+		return `stop the others, and repeat "conclave restore" with --restore-majority, --restore-incarnation and the ID in its preview`
 	}
-	return "pass --restore-incarnation with the ID that --restore-dry-run shows"
+	return "pass --restore-majority, and --restore-incarnation with the ID that --restore-dry-run shows"
 }
 
 // orRestore adds the remedy for the loss of all disks. The command also empties a host that only joins.

@@ -35,7 +35,7 @@ var traceDecisions = []decisionCase{
 	{"traces of a forgotten cluster", withTraces, func(e *Evidence) { e.Traces.Forgotten = true }, Form, "", 0},
 	{"traces and a restore", withTraces, func(e *Evidence) {
 		e.Settings.Restore = true
-		e.Settings.RestoreIncarnation = true
+		e.Settings.RestoreMajority = true
 	}, Restore, "", 0},
 	{"traces and a takeover", withTraces, func(e *Evidence) { e.Dir.Content = Etcd }, TakeOver, "", 0},
 	{"traces and a late founder", withTraces, func(e *Evidence) {

@@ -323,9 +323,11 @@ type Config struct {
 	// forms an empty cluster: it restores together with the other planned hosts, or joins their cluster.
 	RestoreFrom string
 	// RestoreTo is the time to restore; empty means the newest state. RestoreIncarnation chooses
-	// the cluster, and allows a majority of the hosts to restore it. RestoreKeyFile has the private
+	// the cluster. RestoreKeyFile has the private
 	// key of the backups. RestoreCAs is keep, new or empty.
 	RestoreTo, RestoreIncarnation, RestoreKeyFile, RestoreCAs string
+	// RestoreMajority lets a majority of the hosts restore the cluster in RestoreIncarnation without the others.
+	RestoreMajority bool
 	// RestoreCopy declares that the restored cluster runs beside the original, and never succeeds it.
 	RestoreCopy bool
 	// RestoreExactAccess restores the users and revocations of the backup, although later data has removed some of that access.

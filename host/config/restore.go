@@ -25,7 +25,7 @@ const (
 func (c Config) validateRestore() error {
 	for _, f := range []flagUse{
 		{"to", c.RestoreTo != ""}, {"incarnation", c.RestoreIncarnation != ""}, {"key-file", c.RestoreKeyFile != ""}, {"cas", c.RestoreCAs != ""}, {"dry-run", c.RestoreDryRun},
-		{"copy", c.RestoreCopy}, {"exact-access", c.RestoreExactAccess},
+		{"copy", c.RestoreCopy}, {"exact-access", c.RestoreExactAccess}, {"majority", c.RestoreMajority},
 	} {
 		if f.set && c.RestoreFrom == "" {
 			return fmt.Errorf("--restore-%s requires --restore-from: set it to the location of the backups", f.name)
@@ -35,6 +35,8 @@ func (c Config) validateRestore() error {
 	switch {
 	case strings.Contains(strings.ToUpper(c.RestoreKeyFile), "AGE-SECRET-KEY-"):
 		return errors.New("--restore-key-file takes the path of the key file, and not the private key itself")
+	case c.RestoreMajority && c.RestoreIncarnation == "": // the ID keeps a leftover flag from applying to the next restore
+		return errors.New("--restore-majority requires --restore-incarnation: set it to the ID that a dry run shows")
 	case backup.Command(c.RestoreFrom) != "":
 		return errors.New("--restore-from cannot read from a command: use a snapshot file, a directory or s3://BUCKET/PREFIX")
 	case !slices.Contains([]string{"", RestoreCAsKeep, RestoreCAsNew}, c.RestoreCAs):

@@ -27,11 +27,12 @@ const (
 // A RestoreRequest makes the next start restore a backup together with the other hosts. It acts only once: it is void
 // as soon as the directory has a member that has started.
 type RestoreRequest struct {
-	// These replace --restore-from, --restore-to, --restore-cas, --restore-incarnation, --restore-copy and --restore-exact-access.
+	// Source replaces --restore-from, and the others replace the --restore- flag of their name.
 	Source      string `json:"source"`
 	To          string `json:"to,omitempty"`
 	CAs         string `json:"cas,omitempty"`
 	Incarnation string `json:"incarnation,omitempty"`
+	Majority    bool   `json:"majority,omitempty"`
 	Copy        bool   `json:"copy,omitempty"`
 	ExactAccess bool   `json:"exact_access,omitempty"`
 	// KeyFile replaces --restore-key-file. In a stored request, it is the request's copy of the key.

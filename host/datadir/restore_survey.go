@@ -25,8 +25,8 @@ type Survey struct {
 	// AccessFile is the content of the file that Access identifies, and Source the directory that it came from.
 	AccessFile []byte
 	Source     string
-	// Ignored describes intact data whose access does not apply, and Unreadable data that could not be checked.
-	Ignored, Unreadable []string
+	// Ignored describes data whose access does not matter, and Warnings data whose removals of access may be lost.
+	Ignored, Warnings []string
 }
 
 // Survey reads the old members, and changes none of their files. It never fails, because damaged data must not block a
@@ -35,7 +35,7 @@ func (d *Dir) Survey(built *restore.Result, now time.Time, log zerolog.Logger) S
 	s := surveyor{built: built, state: built.Path + ".old", access: built.Path + ".access", now: now, log: log}
 	for _, old := range d.oldMembers() {
 		if err := s.read(old); err != nil {
-			s.Unreadable = append(s.Unreadable, fmt.Sprintf("cannot check %s for removed access and used revisions: %v", old.Path, err))
+			s.Warnings = append(s.Warnings, fmt.Sprintf("cannot check %s for removed access and used revisions: %v", old.Path, err))
 		}
 	}
 	return s.Survey
@@ -136,13 +136,16 @@ func (s *surveyor) takeAccess(old *Dir, state string, origin branch.Record, end 
 		if err := fsm.ExtractAccess(state, s.access); err != nil {
 			return err
 		}
-		refusal = s.built.CheckAccess(s.access, s.now)
+		refusal = s.built.CheckAccess(s.access, successor, s.now)
 	}
 
-	if errors.Is(refusal, restore.ErrNotLater) {
+	switch {
+	case errors.Is(refusal, restore.ErrNotLater):
 		return nil
-	}
-	if refusal != nil {
+	case errors.Is(refusal, restore.ErrEarlierFork):
+		s.Warnings = append(s.Warnings, fmt.Sprintf("the revocations and changes to users in %s are undone, because %v; repeat them after the start", old.Path, refusal))
+		return nil
+	case refusal != nil:
 		s.Ignored = append(s.Ignored, fmt.Sprintf("Not used: the users and revocations in %s, because %v", old.Path, refusal))
 		return nil
 	}

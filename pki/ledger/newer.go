@@ -50,6 +50,12 @@ func Buckets(tx *bbolt.Tx) (names [][]byte) {
 	return names
 }
 
+// SharesCAs reports whether both ledgers began with the same CAs.
+func (v *View) SharesCAs(other *View) bool {
+	own, others := v.Generations(), other.Generations()
+	return len(own) > 0 && len(others) > 0 && bytes.Equal(own[0].GetPeerCa(), others[0].GetPeerCa())
+}
+
 // Succeeds returns an error unless v is old, or a later state of it.
 func (v *View) Succeeds(old *View, now int64) error {
 	oldCAs, newCAs := old.Generations(), v.Generations()
@@ -121,7 +127,7 @@ func (v *View) ChangesSince(old *View) (changes []string) {
 		}
 	}
 
-	if len(v.Generations()) > len(old.Generations()) {
+	if len(v.Generations()) > len(old.Generations()) || !v.SharesCAs(old) {
 		note("the CAs are the newer ones")
 	}
 	if v.trust.GetVault().GetNumber() > old.trust.GetVault().GetNumber() {

@@ -64,6 +64,18 @@ func (a *Access) Succeeds(earlier *Access, now int64) error {
 	if err := a.checkLedger(earlier, now); err != nil {
 		return err
 	}
+	return a.checkUsers(earlier)
+}
+
+// Replaces is Succeeds for the state of a cluster that is known to descend from that of earlier. It may have other CAs.
+func (a *Access) Replaces(earlier *Access, now int64) error {
+	if a.ledger.SharesCAs(earlier.ledger) {
+		return a.Succeeds(earlier, now)
+	}
+	return a.checkUsers(earlier)
+}
+
+func (a *Access) checkUsers(earlier *Access) error {
 	if err := a.users.Succeeds(earlier.users); err != nil {
 		return fmt.Errorf("it is not newer than the snapshot: %w", err)
 	}

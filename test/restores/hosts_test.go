@@ -205,6 +205,7 @@ func TestRestoreFrom_majority(t *testing.T) {
 		s.flags = func(c *daemon.Config) {
 			c.RestoreFrom = s.store
 			c.RestoreIncarnation = incarnation
+			c.RestoreMajority = true
 		}
 		start(m[0], m[1])
 		next := s.put(s.client(m[0], ""), "b")
@@ -238,6 +239,7 @@ func TestRestoreFrom_lateStart(t *testing.T) {
 		s.flags = func(c *daemon.Config) {
 			c.RestoreFrom = from
 			c.RestoreIncarnation = incarnation
+			c.RestoreMajority = true
 		}
 
 		m[1].Launch()

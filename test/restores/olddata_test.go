@@ -159,3 +159,36 @@ func TestOldData_sameFileAgain(t *testing.T) {
 		p.wantUsers("alice", "bob", "carol", "root")
 	})
 }
+
+// A printed --restore-incarnation must not let the other hosts restore before the one that knows a revocation starts.
+func TestOldData_lateHost(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		p := startPayroll(t, 3)
+		p.deleteUser("bob")
+		p.setAside(p.Members[0])
+		p.destroy(p.Members[1:]...)
+
+		p.restoreWith(func(c *daemon.Config) { c.RestoreIncarnation = p.incarnation })
+		p.Members[1].Launch()
+		p.Members[2].Launch()
+		p.awaitLog("--restore-majority")
+
+		start(p.Members[0])
+		p.wantUsers("alice", "carol", "root")
+	})
+}
+
+// After a break-in, the compromised data is still on the hosts. A second restore must prefer the cluster that replaced it.
+func TestOldData_afterNewCAs(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		p := startPayroll(t, 1)
+		p.deleteUser("alice")
+		p.restoreAgain(func(c *daemon.Config) { c.RestoreExactAccess, c.RestoreCAs = true, "new" })
+
+		p.root = p.client(p.Members[0], "root")
+		p.put(p.root, "b")
+		p.deleteUser("bob")
+		p.restoreAgain(func(*daemon.Config) {})
+		p.wantUsers("alice", "carol", "root")
+	})
+}

@@ -78,7 +78,7 @@ var restrictions = []string{
 var bootstrapSettings = []string{
 	"cluster-size", "discovery", "discovery-dns", "discovery-exec", "discovery-srv", "discovery-token",
 	"initial-cluster", "initial-cluster-state", "join-token-file",
-	"restore-from", "restore-to", "restore-incarnation", "restore-copy", "restore-exact-access", "restore-dry-run",
+	"restore-from", "restore-to", "restore-incarnation", "restore-majority", "restore-copy", "restore-exact-access", "restore-dry-run",
 }
 
 // checkIgnoredBootstrap refuses to start an empty member that would ignore one of origins.

@@ -65,7 +65,7 @@ var flagValues = map[string]string{
 	"acme-directory": "https://ca:1/d", "acme-ca-file": "37", "acme-email": "a@b", "acme-eab-file": "38", "acme-hosts": "h,i", "acme-challenge": "tls-alpn-01", "listen-acme": ":39",
 	"backup-to": "/b", "backup-every": "35m", "backup-keep": "36d", "backup-encrypt-to": "age1a,/r", "backup-credentials-file": "/c",
 	"backup-credentials-source": "container", "backup-proxy": "http://q:1", "backup-continuous": "true", "backup-max-loss": "37s",
-	"restore-exact-access": "true", "restore-from": "/r", "restore-to": "10:42", "restore-incarnation": "ab", "restore-key-file": "/k", "restore-cas": "new", "restore-dry-run": "true", "restore-copy": "true",
+	"restore-exact-access": "true", "restore-majority": "true", "restore-from": "/r", "restore-to": "10:42", "restore-incarnation": "ab", "restore-key-file": "/k", "restore-cas": "new", "restore-dry-run": "true", "restore-copy": "true",
 }
 
 // wantConfig is the configuration that flagValues describe. A field left at its
@@ -115,7 +115,7 @@ var wantConfig = daemon.Config{
 	ServerCertHosts: []string{"lb.example"}, KeyPassphraseFile: "/p",
 	BackupTo: "/b", BackupEvery: 35 * time.Minute, BackupKeep: "36d", BackupEncryptTo: []string{"age1a", "/r"}, BackupCredentialsFile: "/c",
 	BackupCredentialsSource: "container", BackupProxy: "http://q:1", BackupContinuous: true, BackupMaxLoss: 37 * time.Second,
-	RestoreExactAccess: true, RestoreFrom: "/r", RestoreTo: "10:42", RestoreIncarnation: "ab", RestoreKeyFile: "/k", RestoreCAs: "new", RestoreDryRun: true, RestoreCopy: true,
+	RestoreExactAccess: true, RestoreMajority: true, RestoreFrom: "/r", RestoreTo: "10:42", RestoreIncarnation: "ab", RestoreKeyFile: "/k", RestoreCAs: "new", RestoreDryRun: true, RestoreCopy: true,
 }
 
 // Flags, environment and file are three ways to say the same; each must reach

@@ -23,14 +23,18 @@ import (
 )
 
 // restoreSettings are the server's flags that describe a restore. They never select the member's settings.
-var restoreSettings = []string{"restore-from", "restore-to", "restore-cas", "restore-incarnation", "restore-copy", "restore-exact-access", "restore-key-file", "restore-dry-run"}
+var restoreSettings = []string{
+	"restore-from", "restore-to", "restore-cas", "restore-incarnation", "restore-majority", "restore-copy", "restore-exact-access",
+	"restore-key-file", "restore-dry-run",
+}
 
 func restoreCommand() *cli.Command {
 	flags := []cli.Flag{
 		&cli.StringFlag{Name: "decrypt-key-file", Usage: "private key for encrypted backups; - reads it from standard input"},
 		&cli.StringFlag{Name: "restore-to", Usage: "restore the state at this time, such as 2026-01-31T10:41:00Z (default: the newest state)"},
 		&cli.StringFlag{Name: "restore-cas", Usage: "keep the built-in CAs even if later revocations are unknown (keep), or replace them (new)"},
-		&cli.StringFlag{Name: "restore-incarnation", Usage: "incarnation ID of the cluster to restore; it also lets a majority of the hosts restore"},
+		&cli.StringFlag{Name: "restore-incarnation", Usage: "incarnation ID of the cluster to restore"},
+		&cli.BoolFlag{Name: "restore-majority", Usage: "with --restore-incarnation: restore without hosts that are permanently lost, and without the revocations that only they know"},
 		&cli.BoolFlag{Name: "restore-copy", Usage: "restore a copy that runs beside the original, as for a drill"},
 		&cli.BoolFlag{Name: "restore-exact-access", Usage: "restore the users, passwords and revocations of the backup, even those that were removed or changed later"},
 		&cli.BoolFlag{Name: "single-member", Usage: "restore a cluster that had several voters on this host alone; never pass it on more than one host"},
@@ -152,7 +156,7 @@ func restoreRequest(c *cli.Context, member daemon.Config, dryRun bool) (r datadi
 	r = datadir.RestoreRequest{
 		Source: config.AbsoluteLocation(cmp.Or(source, member.BackupTo)),
 		CAs:    c.String("restore-cas"), Incarnation: c.String("restore-incarnation"), Copy: c.Bool("restore-copy"),
-		ExactAccess: c.Bool("restore-exact-access"),
+		Majority: c.Bool("restore-majority"), ExactAccess: c.Bool("restore-exact-access"),
 	}
 	if c.IsSet("restore-to") {
 		r.To, err = absoluteTime(c.String("restore-to"), dryRun)
