@@ -185,7 +185,9 @@ type Patient struct {
 // Run runs the checks for reader, all at the same time, and returns within Limit. The results
 // have the order of All.
 func Run(ctx context.Context, reader Reader, p Patient) []Result {
-	return run(ctx, Limit, checksFor(p.Host), reader, p)
+	results := run(ctx, Limit, checksFor(p.Host), reader, p)
+	attributeToRestore(results)
+	return results
 }
 
 func run(ctx context.Context, limit time.Duration, all []Check, reader Reader, p Patient) []Result {

@@ -91,6 +91,9 @@ func TestConditions_outsideOfSituations(t *testing.T) {
 	testhealth.Provoked(t, "no-report", reasonsOf(Unobserved("refused"))...)
 	testhealth.Provoked(t, "setting-ignored", IgnoredSettings([]string{"ETCD_NAME is ignored"}, nil).Conditions...)
 
+	incomplete := health.RestoreIncomplete.Text("left out of a restore")
+	testhealth.Provoked(t, "restore-incomplete", findingFromError(health.MembershipMismatch, incomplete, "").Conditions...)
+
 	removed := health.HostRemoved.New(health.Args{"cluster": "1"})
 	testhealth.Provoked(t, "host-removed", findingFromError(health.MembershipMismatch, removed, "").Conditions...)
 

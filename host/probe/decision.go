@@ -99,8 +99,10 @@ func (p *Prober) Membership(ctx context.Context) (string, error) {
 	case step.Action == start.Leave && ev.Settings.CanRejoin && !config.ListsOwnMembers(d.host.Config):
 		return "", removedFrom(known.ClusterID)
 	case step.Action == start.Join && len(step.Cluster) > 0:
-		return fmt.Sprintf("to join cluster %x as member %x", step.Cluster[0].ClusterID, step.Cluster[0].ListedAs.ID), nil
+		return describeJoin(step.Cluster[0]), nil
 	case step.Problem.Cause == start.NoMember, step.Problem.Cause == start.NoPeer: // the check service reports it
+	case step.Problem.Cause == start.OtherCluster && len(ev.ReplacedPeers()) > 0:
+		return "", health.RestoreIncomplete.From(step.Problem)
 	case step.Action == start.Refuse, len(step.Problem.Remedies) > 0:
 		return "", nameRestore(ev, step.Problem)
 	case len(step.Cluster) > 0 && step.Cluster[0].ListedAs.ID == 0 && config.ListsOwnMembers(d.host.Config):
@@ -121,6 +123,15 @@ func (p *Prober) Membership(ctx context.Context) (string, error) {
 		return "", checkFounderBackups(ctx, d.host.Config)
 	}
 	return "", nil
+}
+
+// describeJoin describes the member that the cluster of a peer has added for this host.
+func describeJoin(peer start.Peer) string {
+	join := fmt.Sprintf("to join cluster %x as member %x", peer.ClusterID, peer.ListedAs.ID)
+	if peer.ListedAs.Name != "" {
+		return join
+	}
+	return "added, but never started; start it " + join
 }
 
 // wasRemoved reports whether the cluster of a peer has had this host as a member, and no longer lists it.

@@ -32,12 +32,12 @@ func (d *dryRun) checkRestoreAwaited(ev start.Evidence) error {
 	}
 
 	restoreHere := problem.Do("to complete that restore, stop this member, and with the source and the flags that you used there").RunOnHost("conclave", "restore")
-	return problem.New(health.MembershipMismatch.Code, "this host may have been left out of a restore: it still has its data, but the hosts at %s wait without theirs, "+
+	return health.RestoreIncomplete.From(problem.New(health.RestoreIncomplete.Code, "this host may have been left out of a restore: it still has its data, but the hosts at %s wait without theirs, "+
 		`as after "conclave restore"`, strings.Join(emptied, ", ")).With(
 		ev.Settings.MemberFlags.AddTo(restoreHere),
 		problem.Do("to keep the old cluster instead, stop those hosts, and on each").RunOnHost("conclave", "restore", "--cancel"),
 		problem.Do("if nobody has requested a restore, check that their volumes are mounted; if disks are lost, see docs/recovery.md"),
-	)
+	))
 }
 
 // nameRestore rewrites a problem about another cluster, if that one was restored from this member's.

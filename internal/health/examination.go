@@ -50,6 +50,12 @@ var (
 		Message:  "this host does not match the membership of the running cluster",
 		Remedies: remedies{asReported},
 	})
+	RestoreIncomplete = declare(Kind{
+		Code:     "restore-incomplete",
+		Severity: Failure,
+		Message:  "some hosts wait without their data, as in a restore, while others still have the old data",
+		Remedies: remedies{asReported},
+	})
 	HostRemoved = declare(Kind{
 		Code:     "host-removed",
 		Severity: Note,
@@ -102,7 +108,13 @@ var (
 		Code:     "peer-stopped",
 		Severity: Failure,
 		Message:  "{member} ({url}): connection refused",
-		Remedies: remedies{do("start that member, or open the port in its firewall"), startEmptied, readmitEmptied},
+		Remedies: remedies{
+			do("start that member"),
+			do("if it is running, it may be waiting, as in a restore; for the cause, on that host").RunOnHost("conclave", "doctor"),
+			do("if that finds no cause, open the port in its firewall"),
+			startEmptied,
+			readmitEmptied,
+		},
 	})
 	PeerNeverStarted = declare(Kind{
 		Code:     "peer-never-started",

@@ -47,6 +47,39 @@ func TestDoctor_forgottenHost(t *testing.T) {
 	f.awaitDoctor(forgotten, "membership", "of cluster", "ok ")
 }
 
+// A host that waits in a restore may keep its peer port closed, like the second one here.
+func TestDoctor_restoreExplainsItsEffects(t *testing.T) {
+	f := newFleet(t, 3)
+	f.start(f.Members...)
+	f.AwaitReady()
+	f.writeAndShip()
+
+	waiting, forgotten := f.Members[0], f.Members[2]
+	f.Kill()
+	f.restore(f.Members[:1])
+	f.awaitDoctor(forgotten, "members", "connection refused", "waiting in a restore; see the check membership first\n")
+	f.awaitDoctor(forgotten, "service", "no member is serving: see the check membership first\n")
+
+	f.start(forgotten)
+	f.awaitDoctor(forgotten, "leader", "no quorum", "are required; see the check membership first\n")
+	f.awaitDoctor(waiting, "members", "connection refused", "waiting in a restore; see the check membership first\n")
+}
+
+func TestDoctor_addedHost(t *testing.T) {
+	f := newFleet(t, 3)
+	f.start(f.Members...)
+	f.AwaitReady()
+
+	added := f.Members[2]
+	added.Proc.Stop()
+	f.Members[0].Retry("removed", testproc.Binary(t), "member", "remove", added.Name)
+	f.Members[0].Retry("added", testproc.Binary(t), "member", "add", added.Name, "--peer-urls", added.PeerURL(), "--learner")
+
+	reset := slices.Concat([]string{testproc.Binary(t), "reset", "--yes"}, added.Flags(), f.settingsOf(added))
+	testproc.Run(t, added.Home, reset...)
+	f.awaitDoctor(added, "membership", "added, but never started", "ok ")
+}
+
 func TestDoctor_neverStartedHost(t *testing.T) {
 	f := newFleet(t, 3)
 	f.start(f.Members[:2]...)
