@@ -36,7 +36,7 @@ func (c Config) validateRestore() error {
 	case strings.Contains(strings.ToUpper(c.RestoreKeyFile), "AGE-SECRET-KEY-"):
 		return errors.New("--restore-key-file takes the path of the key file, and not the private key itself")
 	case c.RestoreMajority && c.RestoreIncarnation == "": // the ID keeps a leftover flag from applying to the next restore
-		return errors.New("--restore-majority requires --restore-incarnation: set it to the ID that a dry run shows")
+		return errors.New("--restore-majority requires --restore-incarnation: set it to the ID that a dry run without both flags shows")
 	case backup.Command(c.RestoreFrom) != "":
 		return errors.New("--restore-from cannot read from a command: use a snapshot file, a directory or s3://BUCKET/PREFIX")
 	case !slices.Contains([]string{"", RestoreCAsKeep, RestoreCAsNew}, c.RestoreCAs):

@@ -191,7 +191,8 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 		// With a fixed list, a host that only joins must not listen, or the founders would wait for it. A host
 		// that waits because of a host record or other evidence of a cluster must listen, so that they see it.
 		hasEvidence := slices.Contains([]start.Cause{start.SilentHosts, start.WrongData, start.EarlierCluster}, step.Problem.Cause)
-		if listen && (c.needsConsent() || hasEvidence) {
+		awaitsOldCluster := len(c.evidence.ReplacedPeers()) > 0 // the doctor on those hosts must learn of the restore
+		if listen && (c.needsConsent() || hasEvidence || awaitsOldCluster) {
 			stop, err := c.listen(ctx)
 			if err != nil {
 				return step, err

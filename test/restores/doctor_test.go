@@ -108,3 +108,20 @@ func TestDoctor_removedHost(t *testing.T) {
 	testproc.Run(t, removed.Home, reset...)
 	f.awaitDoctor(removed, "membership", "was removed from cluster")
 }
+
+// Hosts that wait for the old cluster from their first moment must respond too, or they look like stopped members.
+func TestDoctor_forgottenHostKeepsRunning(t *testing.T) {
+	f := newFleet(t, 3)
+	f.start(f.Members...)
+	f.AwaitReady()
+	f.writeAndShip()
+
+	stopped, forgotten := f.Members[:2], f.Members[2]
+	f.Kill(stopped...)
+	testkit.Until(t, "the last member to lose its leader", func() bool {
+		out, _ := f.tryRestore(stopped[0])
+		return strings.Contains(out, "the old cluster still runs")
+	})
+	f.restore(stopped)
+	f.awaitDoctor(forgotten, "membership", "left out of a restore", "failed")
+}
