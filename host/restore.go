@@ -134,7 +134,7 @@ func (h *Host) keepCAs(built restore.Result) (bool, error) {
 func secretAdvice(err error, built restore.Result, lastResort string) error {
 	if built.OldAccess.Exists() {
 		return fmt.Errorf("cannot keep the built-in CAs: %w; set --cluster-secret-file to the secret that the cluster had at %s.\n"+
-			"After an eviction or cluster-secret forget, it had none. With a recovery key or a host key, use conclave snapshot restore --keep-cas --revocations-from, and the old data: see docs/reference/restore.md.\n"+
+			"After an eviction or cluster-secret forget, it had none. With a recovery key or a host key, use conclave snapshot restore --keep-cas --revocations-from OLD_DATA_DIR: see docs/reference/restore.md.\n"+
 			"Otherwise, %s", err, built.KnownUntil(time.UTC), lastResort)
 	}
 
