@@ -66,7 +66,7 @@ func TestReleased_keepsData(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	restoreAll(c.group, toolset{restore: []string{conclave, "snapshot", "restore"}}, backups, "--keep-cas", "--decrypt-key-file", c.path("backup.key"))
+	restoreAll(c.group, toolset{restore: []string{conclave, "snapshot", "restore"}}, backups, "--keep-cas", "--bump-revision", "0", "--decrypt-key-file", c.path("backup.key"))
 	c.valid = []string{"alice"}
 	c.revoked = []string{"bob"}
 	c.token = "" // a restore deletes discovery tokens
