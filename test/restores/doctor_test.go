@@ -49,6 +49,7 @@ func TestDoctor_forgottenHost(t *testing.T) {
 
 // A host that waits in a restore may keep its peer port closed, like the second one here.
 func TestDoctor_restoreExplainsItsEffects(t *testing.T) {
+	testkit.SkipIfShort(t, "TestDoctor_forgottenHost starts the same goroutines")
 	f := newFleet(t, 3)
 	f.start(f.Members...)
 	f.AwaitReady()
@@ -111,6 +112,7 @@ func TestDoctor_removedHost(t *testing.T) {
 
 // Hosts that wait for the old cluster from their first moment must respond too, or they look like stopped members.
 func TestDoctor_forgottenHostKeepsRunning(t *testing.T) {
+	testkit.SkipIfShort(t, "TestDoctor_forgottenHost starts the same goroutines")
 	f := newFleet(t, 3)
 	f.start(f.Members...)
 	f.AwaitReady()
