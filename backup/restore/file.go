@@ -85,15 +85,15 @@ func inspectFile(ctx context.Context, path, keyFile string) (_ *file, err error)
 }
 
 func (f *file) readPosition(plain string) error {
-	snapshot, err := offline.OpenSnapshotFile(plain)
+	from, at, err := offline.BranchPosition(plain)
 	if err != nil {
 		return err
 	}
-	from, index, revision, err := snapshot.Position()
+
 	f.Record = branch.ParseRecord(from.Record)
 	f.Record.ID = from.ID
-	f.End = branch.Mark{Index: index, Revision: revision}
-	return errors.Join(err, snapshot.Close())
+	f.End = branch.Mark{Index: at.Index, Revision: at.Revision}
+	return nil
 }
 
 // identify computes the hash. That also serves as the branch ID of a snapshot without one, such as etcd's.
