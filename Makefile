@@ -16,7 +16,7 @@ LINT_PACKAGES ?= ./...
 
 .DEFAULT_GOAL := build
 .PHONY: build help check test grpc-go grpc-go-all race race-all race-interop race-build interop-build dev-smoke clean \
-	lint vet fmt-check tidy-check source-check manifests-check generate-check \
+	lint eslint vet fmt-check tidy-check source-check manifests-check generate-check \
 	vulncheck generate reference manifests site site-serve \
 	interop-programs soak interop bench record release-check full runner \
 	publish-check publish-images publish-files
@@ -72,6 +72,10 @@ lint: export GOLANGCI_LINT_CACHE ?= $(CURDIR)/bin/lint-cache
 lint: ## Run golangci-lint, which includes go vet, in each of MODULES; LINT_PACKAGES=./kv selects packages
 	linter=$$(.ci/tool golangci-lint)/golangci-lint && \
 	for module in $(MODULES); do (cd $$module && GOMEMLIMIT=8GiB "$$linter" run --allow-parallel-runners $(LINT_PACKAGES)) || exit; done
+
+eslint: ## Run ESLint on the JavaScript files (needs npm)
+	npm ci --prefix .ci/eslint --ignore-scripts --no-audit --no-fund --silent
+	.ci/eslint/node_modules/.bin/eslint --config .ci/eslint/eslint.config.js $$(git ls-files --cached --others --exclude-standard '*.js' '*.mjs')
 
 vet: ## Run only go vet in each of MODULES
 	for module in $(MODULES); do go vet -C $$module -tags interop ./... || exit; done
