@@ -1,12 +1,10 @@
-// What is done with all keys of a prefix: delete them, look at them as they were, revert them.
-import {removeAll} from './changes.js';
+// What is done with all keys of a prefix: look at them as they were, and revert them.
 import {spell, word} from './keyname.js';
 import {preview, revert} from './revert.js';
 import {firstOf, oldestRevision} from './time.js';
 import {revisionAndTime, revisionAt, timeOf, zone} from './timeline.js';
 import {countOf, danger, h, notice, number, show} from './ui.js';
 
-const named = 50; // keys that a deletion shows by name
 const keysOf = n => countOf(n, 'key');
 
 const commandFor = (verb, prefix, more = '') => {
@@ -15,45 +13,6 @@ const commandFor = (verb, prefix, more = '') => {
     ? '(no equivalent command: the name contains a NUL byte)'
     : 'conclave ' + verb + ' --prefix' + more + ' ' + (key.startsWith('-') ? '-- ' : '') + (prefix ? key : "''");
 };
-
-// eraseAll asks, and deletes the keys with a prefix. link makes the address of the keys as they were. It
-// returns a message, null if nothing was asked for.
-export async function eraseAll(prefix, cluster, link) {
-  const {keys, count, revision} = await firstOf(prefix, 0, named);
-  if (!count) return notice('info', 'There are no keys to delete.');
-  const sure = await danger(
-    'Delete ' + keysOf(count),
-    cluster,
-    commandFor('del', prefix),
-    h(
-      'p',
-      null,
-      prefix
-        ? ['All keys with the prefix ', h('code', null, spell(prefix)), ' will be deleted:']
-        : 'All keys in the cluster will be deleted:',
-    ),
-    h(
-      'ul',
-      {class: 'named', tabindex: 0, 'aria-label': 'Keys to delete'},
-      keys.map(k => h('li', {class: 'key'}, spell(k))),
-      count > keys.length && h('li', null, 'and ' + keysOf(count - keys.length) + ' more'),
-    ),
-    h(
-      'p',
-      null,
-      'They can be restored from revision ' + revision + ' until the history is compacted, except those with leases.',
-    ),
-  );
-  if (!sure) return null;
-  const r = await removeAll(prefix, revision, count);
-  if (!r.done)
-    return notice('warn', 'One of the keys has changed. Nothing was deleted: review the keys and try again.');
-  return notice(
-    'good',
-    'Deleted ' + keysOf(r.deleted) + ' at revision ' + r.revision + '. ',
-    h('a', {href: link(r.revision - 1)}, 'View or restore the deleted keys'),
-  );
-}
 
 // confirmRevert shows a plan, and resolves to whether the user accepts it.
 function confirmRevert(plan, cluster) {

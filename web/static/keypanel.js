@@ -5,9 +5,9 @@ import {follow} from './follow.js';
 import {icon} from './icons.js';
 import {draftsOf} from './keydrafts.js';
 import {valueEditor} from './keyedit.js';
+import {history} from './keyhistory.js';
 import {spell, toBase64} from './keyname.js';
 import {valueView} from './keyvalue.js';
-import {history} from './time.js';
 import {revisionAndTime, timeOf} from './timeline.js';
 import {bytes, h, notice, show, showResult} from './ui.js';
 

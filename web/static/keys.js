@@ -1,9 +1,10 @@
 // The key browser: a directory or the results of a search on the left, one key on the right.
 import {icon} from './icons.js';
 import {keyChanges} from './keychanges.js';
+import {eraseAll} from './keydelete.js';
 import {draftsOf, newKey} from './keydrafts.js';
 import {newKeyEditor} from './keyedit.js';
-import {eraseAll, pastNotice, revisionForm} from './keygroup.js';
+import {pastNotice, revisionForm} from './keygroup.js';
 import {keyList} from './keylist.js';
 import {after, spell, unspell} from './keyname.js';
 import {openKey, panelHeader} from './keypanel.js';
