@@ -5,7 +5,7 @@ import {conditionsOf, warningBadge} from './conditions.js';
 import {icon} from './icons.js';
 import {allowedActions, may, noGrants} from './rights.js';
 import {askAgain, askWho, userMenu, whoAmI} from './signin.js';
-import {badge, h, healthKind, notice, reveal, setConnectionFlags, show, statusIcon} from './ui.js';
+import {badge, cancelDialogs, h, healthKind, notice, reveal, setConnectionFlags, show, statusIcon} from './ui.js';
 import {viewIcons, views} from './views.js';
 
 const main = h('main', {id: 'main', tabindex: -1}), menu = h('nav', {'aria-label': 'Console'}), who = h('div');
@@ -43,6 +43,7 @@ const menuItem = (view, current) => h('a', {href: '#' + view.id, 'aria-current':
 
 function open() {
   const at = place(), offered = offeredViews(), view = offered.find(v => v.id === at.id) ?? offered[0];
+  cancelDialogs();
   leave();
   leave = () => {};
   show(told);
@@ -145,6 +146,7 @@ function tell() {
 
 // outside is shown to nobody.
 function outside(title = 'Not signed in', why = 'Sign in to view this cluster.', go = 'Sign in') {
+  cancelDialogs();
   leave();
   leave = () => {};
   show(menu);

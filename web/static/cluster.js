@@ -22,7 +22,7 @@ export function open(main, params, session) {
   const closed = new AbortController();
   let timer, historyTime = -Infinity, lastPoint, last;
 
-  const renewingOf = renewals(session, closed.signal, () => { if (!content.matches('.stale')) renderMembers(last); });
+  const renewingOf = renewals(session, closed.signal, () => { if (!content.matches('.outdated')) renderMembers(last); });
   const renderMembers = overview => {
     const renewing = renewingOf(overview.status.members);
     update(summary, [summaryTiles(overview.status, renewing)]);
@@ -51,7 +51,7 @@ export function open(main, params, session) {
     ];
     update(checks, notes.length > 0 ? [checkDetails(notes, checks.firstChild?.open)] : []);
     content.hidden = false;
-    content.classList.remove('stale');
+    content.classList.remove('outdated');
   };
 
   // renderUnknown keeps the last values, but no verdict.
@@ -60,7 +60,7 @@ export function open(main, params, session) {
     update(rows, []);
     if (last) update(members, memberCards({...last, status: {members: last.status.members?.map(m => ({...m, state: 'unknown'}))}}, []));
     session.showHealth();
-    content.classList.add('stale');
+    content.classList.add('outdated');
   };
   onSilence(renderUnknown, closed.signal);
 

@@ -2,7 +2,9 @@
 // a value or a name is ever read as markup. All text enters the page through h and show, which escape
 // the characters that could disguise a name.
 import {now} from './clock.js';
+import {setHandler} from './events.js';
 import {icon} from './icons.js';
+import {patchChildren} from './patch.js';
 
 const invisible = /[\p{C}\p{Zl}\p{Zp}]/gu;
 const escape = character => Array.from(new TextEncoder().encode(character), byte => '\\x' + byte.toString(16).padStart(2, '0')).join('');
@@ -22,7 +24,7 @@ export function h(tag, props, ...children) {
   const e = document.createElement(tag);
   for (const [name, value] of Object.entries(props ?? {})) {
     if (value === null || value === undefined || value === false) continue;
-    if (name.startsWith('on')) e.addEventListener(name.slice(2), value);
+    if (name.startsWith('on')) setHandler(e, name.slice(2), value);
     else if (name === 'value' || name === 'checked' || name === 'disabled') e[name] = value;
     else e.setAttribute(name, value === true ? '' : visible(String(value)));
   }
@@ -40,6 +42,11 @@ export function show(into, ...children) {
 
   const replacements = [...into.querySelectorAll('button')].filter(button => nameOf(button) === nameOf(focused));
   if (replacements.length === 1) replacements[0].focus({preventScroll: true});
+}
+
+// patch is like show, but changes only what differs. Use it for whatever is drawn again while the user may be at it. See patch.js.
+export function patch(into, ...children) {
+  patchChildren(into, nodes(children).map(child => child instanceof Node ? child : new Text(child)));
 }
 
 // reveal scrolls to an element if its top is outside the window, or covered.
@@ -63,31 +70,37 @@ export function showResult(into, ...children) {
   focusMessage(into);
 }
 
-// table has a head, and a row for each list of cells. A cell is any child that h accepts, and has its head
-// as data-head, for pages that are too narrow for a table.
+// table has a head, and a row for each list of cells, or for each {key, cells}, whose key names its item for patch. A cell is any
+// child that h accepts, and has its head as data-head, for pages that are too narrow for a table.
 export function table(head, rows, empty = 'None.') {
   if (rows.length === 0) return emptyState('inbox', empty);
+
+  const tableRow = row => {
+    const {key, cells = row} = row;
+    return h('tr', {'data-key': key}, cells.map((cell, i) => h('td', {'data-head': head[i]}, cell)));
+  };
   return h('div', {class: 'scroll', tabindex: 0, role: 'region', 'aria-label': 'Table'},
     h('table', null,
       h('thead', null, h('tr', null, head.map(t => h('th', {scope: 'col'}, t)))),
-      h('tbody', null, rows.map(cells => h('tr', null, cells.map((c, i) => h('td', {'data-head': head[i]}, c)))))));
+      h('tbody', null, rows.map(tableRow))));
 }
 
-// pagedTable is a table for any number of items. It shows the first 25, and 100 more at each request. cells
-// returns the cells of an item.
-export function pagedTable(head, items, cells, empty) {
-  const into = h('div'), rest = h('span', {class: 'hint', role: 'status'});
-  const more = h('div', {class: 'row more-rows'}, h('button', {type: 'button', onclick: () => fill(shown + 100)}, 'Show more'), rest);
-  let shown;
-  const fill = count => {
-    shown = count;
-    show(into, table(head, items.slice(0, shown).map(cells), empty));
-    show(rest, number(shown) + ' of ' + number(items.length));
-    if (shown >= items.length) more.remove();
+// pagedTable is a table for any number of items. It shows the first 25, and 100 more at each request. rowOf returns the row of
+// an item. paging records how many are shown: a view that draws the table again passes the same object, at first an empty one.
+export function pagedTable(head, items, rowOf, empty, paging = {}) {
+  paging.shown ??= 25;
+
+  const showMore = event => {
+    paging.shown += 100;
+    patch(event.currentTarget.closest('.paged'), content());
   };
-  const all = h('div', null, into, more);
-  fill(25);
-  return all;
+  const content = () => [
+    table(head, items.slice(0, paging.shown).map(rowOf), empty),
+    paging.shown < items.length && h('div', {class: 'row more-rows'},
+      h('button', {type: 'button', 'data-repeat': true, onclick: showMore}, 'Show more'),
+      h('span', {class: 'hint', role: 'status'}, number(paging.shown) + ' of ' + number(items.length))),
+  ];
+  return h('div', {class: 'paged'}, content());
 }
 
 // emptyState takes the place of a list without items.
@@ -165,25 +178,38 @@ export function localCommand(line) {
     }
     setTimeout(() => { label.textContent = 'Copy'; }, 1500);
   };
-  return h('div', {class: 'command'}, icon('terminal'), code, h('button', {type: 'button', class: 'quiet small', onclick: copy}, icon('copy'), label));
+  return h('div', {class: 'command', 'data-keep': line}, icon('terminal'), code, h('button', {type: 'button', class: 'quiet small', onclick: copy}, icon('copy'), label));
 }
 
 // quote makes a text one word of a shell. Control characters become escapes, which bash and zsh understand.
 export function quote(text) {
-  if (/^[A-Za-z0-9_\/:=.,@%+-]+$/.test(text)) return text;
+  if (/^[A-Za-z0-9_/:=.,@%+-]+$/.test(text)) return text;
   if (visible(text) === text || text.includes('\0')) return "'" + text.replaceAll("'", "'\\''") + "'"; // no argument can contain NUL
   return "$'" + visible(text.replace(/['\\!]/g, escape)) + "'";
 }
 
-// dialog asks for something in a window of its own. content gets a function that closes it. It
-// resolves to what that was called with, null for Escape.
+// dialog asks for something in a window of its own. content gets a function that closes it, and a signal that aborts when
+// it is closed. It resolves to what that function was called with, or to null if the dialog was canceled.
 export function dialog(title, content) {
   return new Promise(resolve => {
-    const close = value => { d.close(); d.remove(); resolve(value ?? null); };
-    const d = h('dialog', {'aria-label': title, oncancel: () => close(null)}, h('h2', null, title), content(close));
-    document.body.append(d);
-    d.showModal();
+    const closed = new AbortController();
+    const close = value => {
+      element.close();
+      element.remove();
+      resolve(value ?? null);
+      closed.abort();
+    };
+
+    const element = h('dialog', {'aria-label': title, oncancel: () => close(null), onclose: () => close(null)}, h('h2', null, title));
+    element.append(...nodes([content(close, closed.signal)]));
+    document.body.append(element);
+    element.showModal();
   });
+}
+
+// cancelDialogs closes all dialogs, as Escape does.
+export function cancelDialogs() {
+  for (const element of document.querySelectorAll('dialog')) element.dispatchEvent(new Event('cancel'));
 }
 
 // danger has the cluster's name typed before something that cannot be taken back. It resolves to

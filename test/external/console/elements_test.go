@@ -72,7 +72,12 @@ func (p *page) callOn(role, name, function string) {
 // click waits for an element that can be clicked, and clicks it.
 func (p *page) click(role, name string) {
 	p.t.Helper()
-	p.callOn(role, name, `function() { if (this.disabled || !this.isConnected) return false; this.focus(); this.click(); return true; }`)
+	p.callOn(role, name, `function() {
+		if (this.disabled || !this.isConnected || this.ariaBusy || this.form?.ariaBusy) return false;
+		this.focus();
+		this.click();
+		return true;
+	}`)
 }
 
 // fill replaces the contents of a field, as if the user had typed.

@@ -1,0 +1,113 @@
+// Keeps a part of the page current, or says that it is not, since when, and why.
+import {onSilence} from './alive.js';
+import {now} from './clock.js';
+import {h, notice, patch, withCode} from './ui.js';
+
+// All in milliseconds.
+const slowAfter = 4000; // a load that takes longer makes the page stale
+const abandonAfter = 30000; // and is given up after this
+const retryInterval = 2000; // the longest pause after a failure
+const resumeGrace = 300; // for the first load after the tab was hidden, when the page is already out of date
+
+const noResponse = 'The request got no response.';
+const timeFormat = new Intl.DateTimeFormat('en', {dateStyle: 'medium', timeStyle: 'medium', hourCycle: 'h23'});
+
+// reasonOf explains a failed load. fetch reports any failure of the network as a TypeError.
+const reasonOf = error => ['TimeoutError', 'TypeError'].includes(error.name) ? noResponse : error.message;
+
+function staleNotice(loadedAt, reason) {
+  if (!loadedAt) return notice('bad', h('span', null, h('b', null, 'Cannot load this page.'), ' ', withCode(reason)));
+  return notice('warn', h('span', null, h('b', null, `Not updated since ${timeFormat.format(loadedAt)}.`), ' ', withCode(reason)));
+}
+
+// refresh loads and draws at once, and again after each pause, until the signal aborts. It sends nothing while the tab is hidden.
+//   load(signal)   resolves to the data. It passes the signal to its requests, and does not change the page.
+//   draw(data)     shows the data, with patch. It is never called with data that a later load has overtaken.
+//   stale(reason)  is optional. It is called when the page stops being current, to withdraw what must not be shown then.
+//   interval       is the pause in milliseconds.
+// It returns:
+//   status  an element that says "Loading.", nothing, or why the page is not current. Then its later siblings are dimmed.
+//   now()   loads at once, as after an action or a change of a filter. It resolves when the page shows the result or the failure.
+export function refresh({signal, load, draw, stale, interval = 3000}) {
+  const status = h('div', {class: 'freshness'}, h('p', {class: 'empty', role: 'status'}, 'Loading.'));
+  const waiting = [];
+  let attempt = new AbortController();
+  let loadedAt = 0;
+  let timer;
+
+  function markStale(reason) {
+    status.classList.add('stale');
+    patch(status, staleNotice(loadedAt, reason));
+    stale?.(reason);
+  }
+
+  function markCurrent() {
+    loadedAt = now();
+    status.classList.remove('stale');
+    patch(status);
+  }
+
+  function markSlow() {
+    if (!status.classList.contains('stale')) markStale('Waiting for a response.'); // an error says more
+  }
+
+  function release() {
+    for (const resolve of waiting.splice(0)) resolve();
+  }
+
+  function cancel() {
+    attempt.abort();
+    clearTimeout(timer);
+  }
+
+  async function run(patience = slowAfter) {
+    cancel();
+    if (signal.aborted || document.hidden) {
+      release();
+      return;
+    }
+
+    attempt = new AbortController();
+    const canceled = attempt.signal;
+    let pause = interval;
+    timer = setTimeout(markSlow, patience);
+    try {
+      const data = await load(AbortSignal.any([canceled, AbortSignal.timeout(abandonAfter)]));
+      if (canceled.aborted) return;
+      draw(data);
+      markCurrent();
+    } catch (error) {
+      if (canceled.aborted) return;
+      markStale(reasonOf(error));
+      pause = Math.min(interval, retryInterval);
+    }
+
+    cancel(); // the other requests of a load that has failed
+    timer = setTimeout(run, pause);
+    release();
+  }
+
+  function resume() {
+    const isOutOfDate = loadedAt > 0 && now() - loadedAt > interval + slowAfter;
+    run(isOutOfDate ? resumeGrace : slowAfter);
+  }
+
+  document.addEventListener('visibilitychange', resume, {signal});
+  onSilence(() => {
+    markStale(noResponse);
+    run();
+  }, signal);
+  signal.addEventListener('abort', () => {
+    cancel();
+    release();
+  });
+  queueMicrotask(run); // load and draw may use what this function returns
+
+  return {
+    status,
+    now: () => new Promise(resolve => {
+      waiting.push(resolve);
+      run();
+    }),
+  };
+}
