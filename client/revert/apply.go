@@ -187,6 +187,7 @@ func (w *writer) writeUnchanged(ctx context.Context, step []Change, failed *clie
 		case same(current, c.After): // probably by an attempt whose response was lost
 			w.add(c)
 			w.Revision = failed.Header.Revision
+			w.Shared = true // others may have written before that attempt
 		default:
 			if err := w.skip(c, w.plan.conflict(c)); err != nil {
 				return err

@@ -8,14 +8,15 @@
 // they were at the preview revision. So a transaction can be repeated safely, and the two revisions
 // are all that is needed to resume.
 //
-// The target is any [Scan], such as that of a snapshot file. With [Options.Namespace], the plan has the objects of
-// one Kubernetes namespace. Four rules apply to Kubernetes objects, for which a plan also reads keys that it does not revert:
+// The target is any [Scan], such as that of a snapshot file.
 //
-//  1. What a controller owns, it recomputes. The plan of a namespace leaves such objects alone, and reverts their owners
-//     (namespace_owners.go). Any other plan only warns (controllers.go).
-//  2. An owner precedes what it owns, and one table orders the rest of a namespace (kinds.go, namespace_order.go).
-//  3. Kubernetes must not delete a volume (claims.go, volumes.go).
-//  4. Nothing is written that the API server cannot read (readable.go).
+// A plan creates deleted Kubernetes objects. It never deletes one, and overwrites only a single ConfigMap or Secret
+// (kubernetes.go). To check what it creates, it also reads keys that it does not revert (keyspace.go):
+//
+//  1. Kubernetes must not delete a volume (volumes.go).
+//  2. Nothing is written that the API server cannot read (readable.go).
+//  3. With [Options.Namespace], an owner precedes what it owns, and one table orders the rest (kinds.go,
+//     namespace_order.go). What a controller can recompute returns only with its owner (namespace_owners.go).
 //
 // [Backups] supplies what the cluster has compacted or has lost in a restore, by replaying a backup in a
 // temporary directory.

@@ -30,7 +30,7 @@ type kind struct {
 	derived bool
 	// alwaysControlled means that people rarely create such an object, so an unreadable one counts as controlled.
 	alwaysControlled bool
-	// owns means that a controller creates dependents for such an object.
+	// owns means that such an object is a workload, for which a controller creates dependents.
 	owns bool
 	// namedAfter says how controllers name such an object. It replaces the references that encryption hides.
 	namedAfter []naming
@@ -42,7 +42,7 @@ var kinds = map[string]kind{
 	"serviceaccounts": {rank: rankAccount, hiddenRank: rankAfterCustom},
 	kubernetes.Claims: {rank: rankClaim, hiddenRank: rankAfterCustom, namedAfter: []naming{{"statefulsets", claimOwners}}},
 
-	kubernetes.Services: {rank: rankConfiguration, hiddenRank: rankLast, owns: true},
+	kubernetes.Services: {rank: rankConfiguration, hiddenRank: rankLast},
 	kubernetes.Endpoints: {
 		rank: rankConfiguration, hiddenRank: rankLast, derived: true,
 		namedAfter: []naming{{kubernetes.Services, sameName}},
@@ -80,7 +80,7 @@ var kinds = map[string]kind{
 
 var (
 	workload      = kind{rank: rankWorkload, hiddenRank: rankWorkload, owns: true}
-	custom        = kind{rank: rankCustom, hiddenRank: rankCustom, owns: true}
+	custom        = kind{rank: rankCustom, hiddenRank: rankCustom}
 	configuration = kind{rank: rankConfiguration, hiddenRank: rankLast}
 )
 

@@ -1,9 +1,9 @@
 package revert
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
@@ -11,121 +11,130 @@ import (
 )
 
 // objectOf returns the Kubernetes object in a record, or the zero Object. kv may be nil.
-func objectOf(kv *mvccpb.KeyValue) kubernetes.Object {
-	return kubernetes.Read(string(kv.GetKey()), kv.GetValue())
-}
+func objectOf(kv *mvccpb.KeyValue) kubernetes.Object { return kubernetes.Read(kv.GetValue()) }
 
-func isObject(o kubernetes.Object) bool { return o.UID != "" || o.Unreadable }
+func exists(o kubernetes.Object) bool { return o.UID != "" || o.Unreadable }
 
 func areDifferentObjects(a, b kubernetes.Object) bool {
 	return a.UID != "" && b.UID != "" && a.UID != b.UID
 }
 
-// An objectChange is a Change with its values decoded.
+// An objectChange is the Change of a Kubernetes object, with its values decoded.
 type objectChange struct {
 	*Change
-	before, after kubernetes.Object
+	prefix        string // the API server's
 	name          kubernetes.Key
-	keyspace      *keyspace // nil if no API server uses the key
+	before, after kubernetes.Object
 }
 
-func newObjectChange(c *Change) objectChange {
-	return objectChange{Change: c, before: objectOf(c.Before), after: objectOf(c.After)}
+func newObjectChange(c *Change, prefix string, name kubernetes.Key) *objectChange {
+	return &objectChange{Change: c, prefix: prefix, name: name, before: objectOf(c.Before), after: objectOf(c.After)}
 }
 
-// object returns the object that the change writes or deletes.
-func (c *objectChange) object() kubernetes.Object {
-	if c.After == nil {
-		return c.before
+// findObject returns nil unless one of the values of a change is a Kubernetes object.
+func (p *Plan) findObject(ctx context.Context, c *Change) (*objectChange, error) {
+	for _, kv := range []*mvccpb.KeyValue{c.Before, c.After} {
+		prefix, name, err := p.keyspaces.find(ctx, string(c.Key), kv.GetValue())
+		if err != nil {
+			return nil, fmt.Errorf("check whether %q is a Kubernetes object: %w", c.Key, err)
+		}
+		if prefix != "" {
+			return newObjectChange(c, prefix, name), nil
+		}
 	}
-	return c.after
-}
-
-// returns reports whether the change brings back an object that was deleted.
-func (c *objectChange) returns() bool {
-	return c.After != nil && (c.Before == nil || areDifferentObjects(c.before, c.after))
+	return nil, nil
 }
 
 // An objectRule returns why a change must be skipped, or "". It may add concerns instead.
 type objectRule func(context.Context, *objectChange) (Reason, error)
 
-// objectRules returns the rules that the options select. The guard of claims counts each change that it allows as
-// written, so no later rule may skip a claim or its owner.
-func (p *Plan) objectRules() []objectRule {
-	switch {
-	case p.opts.Kubernetes:
-		return []objectRule{checkUID, p.checkVersion, p.checkEncryption, p.claims.check, p.checkVolume, p.warnOfControllers}
-	case p.opts.GuardClaims:
-		return []objectRule{p.claims.check}
-	}
-	return nil
-}
-
-// checkObject applies rules to a change, if that is of a Kubernetes object, until one of them skips it.
-func (p *Plan) checkObject(ctx context.Context, c *Change, rules ...objectRule) (err error) {
-	if len(rules) == 0 {
-		return nil
-	}
-	change := newObjectChange(c)
-	if !isObject(change.before) && !isObject(change.after) {
-		return nil
-	}
-
-	change.keyspace, change.name, err = p.keyspaces.find(ctx, string(c.Key))
+// checkObject applies the rules to a change, until one of them skips it.
+func (p *Plan) checkObject(ctx context.Context, c *objectChange) error {
+	rules := []objectRule{p.checkLive, p.checkVersion, p.checkEncryption, p.checkVolume, p.checkReplicas, p.checkAddresses, p.findConcerns}
 	for _, rule := range rules {
-		if err == nil && c.Skipped == "" {
-			c.Skipped, err = rule(ctx, &change)
+		reason, err := rule(ctx, c)
+		if isForbidden(err) {
+			reason = Unchecked
+		} else if err != nil {
+			return fmt.Errorf("check the Kubernetes object %q: %w", c.Key, err)
+		}
+
+		if reason != "" {
+			c.Skipped = reason
+			return nil
 		}
 	}
-	if err != nil {
-		return fmt.Errorf("check the Kubernetes object %q: %w", c.Key, err)
+
+	if c.name.Resource == kubernetes.Claims {
+		p.newClaims[string(c.Key)] = c.after
 	}
 	return nil
 }
 
-// checkUID skips or warns of a change that overwrites a Kubernetes object with another one of the same name.
-// The garbage collector would see no deletion, so the dependents of the overwritten object would stay.
-//
-// create_revision cannot tell: it also differs after an earlier revert, or a restore.
-func checkUID(_ context.Context, c *objectChange) (Reason, error) {
+// checkLive skips the change of an object that exists. An old value would lower its generation, and restore fields that
+// controllers own. A ConfigMap or Secret has neither, so the user may name a single one.
+func (p *Plan) checkLive(_ context.Context, c *objectChange) (Reason, error) {
+	isData := c.name.Resource == "configmaps" || c.name.Resource == "secrets"
+	isNamed := p.opts.Keys.End == ""
+	if c.Before == nil || (isData && isNamed && c.keepsIdentity()) {
+		return "", nil
+	}
+	return Live, nil
+}
+
+// keepsIdentity reports whether a change neither deletes an object, nor replaces it, nor gives it other owners.
+func (c *objectChange) keepsIdentity() bool {
 	switch {
-	case c.Before == nil || c.After == nil:
-	case c.before.Unreadable || c.after.Unreadable:
-		c.warn(UnknownUID)
-	case !areDifferentObjects(c.before, c.after):
-	case c.before.MayOwnPods():
-		return Recreated, nil
-	case c.before.Volume != "":
-		return BoundClaim, nil
-	default:
-		c.warn(OtherUID)
+	case !exists(c.before), !exists(c.after), c.before.Terminating, c.after.Terminating:
+		return false
+	case c.before.Unreadable, c.after.Unreadable:
+		return c.Before.CreateRevision == c.After.CreateRevision
+	}
+	return c.before.UID == c.after.UID && slices.Equal(c.before.Owners, c.after.Owners)
+}
+
+// checkAddresses skips a Service whose cluster IP or node port another Service has taken.
+func (p *Plan) checkAddresses(ctx context.Context, c *objectChange) (Reason, error) {
+	if len(c.after.Addresses) == 0 {
+		return "", nil
+	}
+
+	taken, known := p.keyspaces.addresses[c.prefix]
+	if !known {
+		taken = map[string]bool{}
+		err := p.keyspaces.each(ctx, c.prefix+kubernetes.Services+"/", func(_ string, value []byte) bool {
+			for _, address := range kubernetes.Read(value).Addresses {
+				taken[address] = true
+			}
+			return true
+		})
+		if err != nil {
+			return "", err
+		}
+		p.keyspaces.addresses[c.prefix] = taken
+	}
+
+	if slices.ContainsFunc(c.after.Addresses, func(address string) bool { return taken[address] }) {
+		return AddressTaken, nil
 	}
 	return "", nil
 }
 
-// separate makes the next write start a transaction if it is a Kubernetes object, and not in the group of the last one.
+// separate makes the write of an object start a transaction, unless it is in the group of the last write.
 //
 // Two objects of one kind must not share a revision, which is their resourceVersion. The API server closes a watch
 // that falls behind, and its client continues after the last resourceVersion that it has received. So a controller
 // would never see the other objects of that revision.
-func (p *Plan) separate(c Change) {
-	starts := c.group != p.group
-	if c.group == 0 {
-		starts = isObject(objectOf(cmp.Or(c.After, c.Before)))
-	}
-
+func (p *Plan) separate(c *objectChange) {
+	joins := c.group != 0 && c.group == p.group
 	p.group = c.group
-	if starts && p.Writes() > 0 {
+	if !joins && p.Writes() > 0 {
 		p.starts[p.Writes()] = true
 	}
 }
 
-// isBack reports whether a deleted Kubernetes object exists again. Controllers update an object as soon as
+// isBack reports whether a deleted object exists again. Controllers update an object as soon as
 // it is back, so a resumed revert cannot recognize its own writes by their values.
-func isBack(c Change, current *mvccpb.KeyValue) bool {
-	if c.Before != nil || current == nil {
-		return false
-	}
-	uid := objectOf(current).UID
-	return uid != "" && uid == objectOf(c.After).UID
+func (c *objectChange) isBack(current *mvccpb.KeyValue) bool {
+	return c.after.UID != "" && c.after.UID == objectOf(current).UID
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -20,22 +19,19 @@ var (
 	ErrTargetTerminating = errors.New("the namespace was already terminating at the target")
 )
 
-// A namespacePlan collects the differences in one Kubernetes namespace, because their order is not that of
-// their keys. It keeps the namespace in memory.
+// A namespacePlan collects the objects of one Kubernetes namespace in memory, because their order is not that of their keys.
 type namespacePlan struct {
 	*Plan
-	entries []*entry // those that differ
-	own     *entry   // the Namespace object, even if it does not differ
-	outside surroundings
+	deleted, existing []*entry // at the preview revision
 
-	// These have all objects of the namespace, at the preview revision and in the target.
 	byName map[kubernetes.Key]*entry
-	byUID  map[string]*entry
+	byUID  map[string]*entry // as in the target
+	gone   map[string]string // the keys of the cluster-scoped objects that only the target has, by UID
 }
 
 // An entry is the change of one object in the namespace.
 type entry struct {
-	objectChange
+	*objectChange
 	current  *mvccpb.KeyValue
 	place    place
 	ownClaim bool // it is a claim, and follows its StatefulSet
@@ -43,7 +39,8 @@ type entry struct {
 
 // fillNamespace is fill for Options.Namespace.
 func (p *Plan) fillNamespace(ctx context.Context, out *bufio.Writer) error {
-	n := &namespacePlan{Plan: p, byName: map[kubernetes.Key]*entry{}, byUID: map[string]*entry{}, outside: newSurroundings()}
+	p.keyspaces.prefixes[p.opts.Keys.Key] = serverPrefix // even if all its keys were deleted
+	n := &namespacePlan{Plan: p, byName: map[kubernetes.Key]*entry{}, byUID: map[string]*entry{}, gone: map[string]string{}}
 	if err := p.merge(ctx, n.collect); err != nil {
 		return err
 	}
@@ -52,34 +49,18 @@ func (p *Plan) fillNamespace(ctx context.Context, out *bufio.Writer) error {
 	}
 
 	n.sort()
-	assignGroups(n.entries)
+	assignGroups(n.deleted)
 	n.markOwners()
-	for _, e := range n.entries {
-		e.Skipped = n.leaveToController(e)
-		if kindOf(e.name).derived && n.isControlled(e) {
-			p.derived[string(e.Key)] = true
-		}
-	}
-	n.protectNamespace()
-
-	absent := absentOwners{}
-	for _, e := range n.entries {
-		if reason := absent.reasonFor(e); reason != "" && e.Skipped != ControlledPod {
-			e.Skipped = reason
-		}
-		if e.Skipped == "" && len(n.missingOwners(e)) > 0 {
-			e.Skipped = OwnerMissing
-		}
-		e.concerns = n.outside.concerns(e)
+	for _, e := range n.deleted {
+		e.Skipped = n.checkOwners(e)
 		if err := p.planChange(ctx, out, e.Change, e.current); err != nil {
 			return err
 		}
+	}
 
-		if e.Skipped == OwnerMissing && !p.keeps(*e.Change) {
-			p.MissingOwners[n.missingOwners(e)[0]] = true
-		}
-		if e.Skipped != "" || p.keeps(*e.Change) {
-			absent.add(e)
+	for _, e := range n.existing {
+		if err := p.planChange(ctx, out, e.Change, e.current); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -87,81 +68,55 @@ func (p *Plan) fillNamespace(ctx context.Context, out *bufio.Writer) error {
 
 func (n *namespacePlan) collect(c Change, current *mvccpb.KeyValue) error {
 	name := kubernetes.ParseKey(strings.TrimPrefix(string(c.Key), n.opts.Keys.Key))
-	if name == kubernetes.Namespace("kube-system") {
-		before := objectOf(c.Before)
-		after := objectOf(c.After)
-		n.SameKubernetes = before.UID != "" && before.UID == after.UID
-		n.OtherKubernetes = areDifferentObjects(before, after)
-	}
-
-	// An object that the revert changes or deletes is no obstacle.
 	inside := name.In(n.opts.Namespace)
-	differs := !same(c.Before, c.After)
-	if !inside || n.opts.OnlyDeleted || !differs {
-		n.outside.add(name, c.Before)
-	}
-	if !inside && differs && name.Namespace == "" {
-		n.outside.addDifference(newObjectChange(&c))
-	}
-	if !inside {
+	mayBeGone := name.Namespace == "" && !same(c.Before, c.After)
+	isSystem := name == kubernetes.Namespace("kube-system")
+	if !inside && !mayBeGone && !isSystem {
 		return nil
 	}
 
-	e := &entry{objectChange: newObjectChange(&c), current: current}
-	e.name = name
-	n.byName[name] = e
-	n.byUID[e.before.UID] = e
-	n.byUID[e.after.UID] = e
-	delete(n.byUID, "")
-
-	if name == kubernetes.Namespace(n.opts.Namespace) {
-		n.own = e
+	e := &entry{objectChange: newObjectChange(&c, n.opts.Keys.Key, name), current: current}
+	if isSystem {
+		n.SameKubernetes = e.before.UID != "" && e.before.UID == e.after.UID
+		n.OtherKubernetes = areDifferentObjects(e.before, e.after)
 	}
-	if differs {
-		n.entries = append(n.entries, e)
+	if !inside {
+		if c.Before == nil || e.before.Terminating || areDifferentObjects(e.before, e.after) {
+			n.gone[e.after.UID] = string(c.Key)
+		}
+		return nil
+	}
+
+	n.byName[name] = e
+	if e.after.UID != "" {
+		n.byUID[e.after.UID] = e
+	}
+	if c.Before == nil {
+		n.deleted = append(n.deleted, e)
+	} else {
+		n.existing = append(n.existing, e)
 	}
 	return nil
-}
-
-// markOwners notes which objects own others in the target.
-func (n *namespacePlan) markOwners() {
-	for _, e := range n.byName {
-		for _, uid := range e.after.Owners {
-			if owner := n.byUID[uid]; owner != nil {
-				owner.referenced = true
-			}
-		}
-	}
 }
 
 // checkNamespace refuses a namespace whose controller would delete what the revert writes.
 func (n *namespacePlan) checkNamespace() error {
-	if n.own == nil {
+	own := n.byName[kubernetes.Namespace(n.opts.Namespace)]
+	if own == nil {
 		return fmt.Errorf("%w: there is no key %q", ErrNoNamespace, n.opts.Keys.Key+"namespaces/"+n.opts.Namespace)
 	}
 
-	current := objectOf(n.own.current)
+	current := objectOf(own.current)
 	n.MayBeTerminating = current.Unreadable
 	switch {
 	case current.Terminating:
 		return ErrTerminating
-	case n.own.after.Terminating && !n.keeps(*n.own.Change):
+	case own.after.Terminating && own.Before == nil:
 		return ErrTargetTerminating
 	}
 
-	if owners := n.missingOwners(n.own); n.own.current == nil && len(owners) > 0 {
-		return fmt.Errorf("the owner of the namespace no longer exists, so Kubernetes would delete the namespace again: first revert the key %q", owners[0])
+	if owner := n.missingOwner(own); own.current == nil && owner != "" {
+		return fmt.Errorf("the owner of the namespace no longer exists, so Kubernetes would delete the namespace again: first revert the key %q", owner)
 	}
 	return nil
-}
-
-// protectNamespace keeps the Namespace object if objects that changed after the preview would remain without it.
-func (n *namespacePlan) protectNamespace() {
-	remains := func(e *entry) bool {
-		changed := e.current != nil && e.current.ModRevision != e.Before.GetModRevision()
-		return changed && e.Skipped == "" && e.current.Lease == 0
-	}
-	if n.own.After == nil && slices.ContainsFunc(n.entries, remains) {
-		n.own.Skipped = NamespaceInUse
-	}
 }

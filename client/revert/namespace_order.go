@@ -51,12 +51,12 @@ type place []position
 
 func comparePlaces(a, b place) int { return slices.CompareFunc(a, b, position.compare) }
 
-// sort puts each entry after all its owners.
+// sort puts each deleted entry after all its owners.
 func (n *namespacePlan) sort() {
-	for _, e := range n.entries {
+	for _, e := range n.deleted {
 		n.locate(e)
 	}
-	slices.SortFunc(n.entries, func(a, b *entry) int { return comparePlaces(a.place, b.place) })
+	slices.SortFunc(n.deleted, func(a, b *entry) int { return comparePlaces(a.place, b.place) })
 }
 
 // locate sets the place of an entry and of its owners.
@@ -67,7 +67,10 @@ func (n *namespacePlan) locate(e *entry) {
 	e.place = n.placeWithoutOwner(e)
 
 	var last *entry
-	for _, owner := range n.changedOwners(e) {
+	for _, owner := range n.owners(e) {
+		if owner.Before != nil {
+			continue
+		}
 		n.locate(owner)
 		if last == nil || comparePlaces(owner.place, last.place) > 0 {
 			last = owner
@@ -79,7 +82,7 @@ func (n *namespacePlan) locate(e *entry) {
 
 	own := position{
 		rank: kindOf(e.name).rank, resource: e.name.Resource, name: e.name.Name,
-		idle: e.object().Idle, created: cmp.Or(e.After, e.Before).CreateRevision,
+		idle: e.after.Idle, created: e.After.CreateRevision,
 	}
 	if last.name.Resource == "statefulsets" && e.name.Resource == kubernetes.Claims {
 		e.ownClaim = true

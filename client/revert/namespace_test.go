@@ -55,6 +55,12 @@ func (f *fixture) encrypted(keys string) {
 	}
 }
 
+func (f *fixture) delete(keys string) {
+	for key := range strings.FieldsSeq(keys) {
+		f.set(registry + key)
+	}
+}
+
 // clear deletes all objects, and returns the revision before that.
 func (f *fixture) clear() int64 {
 	before := f.revision()
@@ -74,7 +80,7 @@ func (f *fixture) planObjects(target int64, opts Options) (p *Plan, written []st
 		opts.Preview = opts.Current
 	}
 	opts.Leases = SkipLeased
-	opts.Kubernetes = !opts.GuardClaims
+	opts.OnlyDeleted = opts.OnlyDeleted || opts.Namespace != ""
 	opts.Report = func(c Change) error {
 		key := strings.TrimPrefix(string(c.Key), registry)
 		if c.Skipped != "" {
@@ -123,29 +129,6 @@ func withShop(t *testing.T, test func(*fixture)) {
 
 var shop = Options{Namespace: "shop"}
 
-func TestRevert_recreatedObjects(t *testing.T) {
-	withShop(t, func(f *fixture) {
-		create := func(uid string) {
-			f.object("deployments/shop/web", "Deployment", uid, nil, nil)
-			f.object("example.com/widgets/shop/a", "Widget", uid, nil, nil)
-			f.object("configmaps/shop/a", "ConfigMap", uid, nil, nil)
-			f.object("deployments/shop/same", "Deployment", "same", nil, fields{"image": uid})
-			f.encrypted("secrets/shop/a")
-		}
-		create("old")
-		target := f.revision()
-		f.set(registry + "deployments/shop/same") // so that only its create_revision differs
-		create("new")
-
-		p := f.expectWrites(target, Options{}, "configmaps/shop/a deployments/shop/same secrets/shop/a")
-		f.expectSkipped(map[string]Reason{"deployments/shop/web": Recreated, "example.com/widgets/shop/a": Recreated})
-		f.expectWarnings(p, map[Concern]string{OtherUID: "configmaps/shop/a", UnknownUID: "secrets/shop/a"})
-		if p.Failed() != 2 {
-			f.t.Errorf("%d keys count as failed, want 2", p.Failed())
-		}
-	})
-}
-
 func TestNamespace_ownersFirst(t *testing.T) {
 	withShop(t, func(f *fixture) {
 		f.object("configmaps/shop/shared", "ConfigMap", "shared", ownedBy("widget", "set"), nil)
@@ -165,7 +148,7 @@ func TestNamespace_ownersFirst(t *testing.T) {
 			configmaps/shop/y configmaps/shop/x services/specs/shop/web services/endpoints/shop/web
 			example.com/widgets/shop/a deployments/shop/web replicasets/shop/web-1 configmaps/shop/shared
 			pods/shop/bare`)
-		f.expectSkipped(map[string]Reason{"pods/shop/web-1-a": ControlledPod})
+		f.expectSkipped(map[string]Reason{"pods/shop/web-1-a": Controlled})
 	})
 }
 
@@ -175,8 +158,10 @@ func TestNamespace_encryptedOrder(t *testing.T) {
 			deployments/shop/a replicasets/shop/a-1 deployments/shop/b statefulsets/shop/db
 			persistentvolumeclaims/shop/my-data-db-0 configmaps/shop/a pods/shop/a-1-debug pods/shop/c-x7k2p`
 		f.encrypted(want + " pods/shop/a-1-x7k2p pods/shop/db-0")
-		f.expectWrites(f.clear(), shop, "namespaces/shop "+want)
-		f.expectSkipped(map[string]Reason{"pods/shop/a-1-x7k2p": ControlledPod, "pods/shop/db-0": ControlledPod})
+		target := f.clear()
+		f.encrypted("secrets/other/a") // shows that the API server has the key
+		f.expectWrites(target, shop, "namespaces/shop "+want)
+		f.expectSkipped(map[string]Reason{"pods/shop/a-1-x7k2p": Controlled, "pods/shop/db-0": Controlled})
 	})
 }
 
@@ -251,9 +236,7 @@ func TestNamespace_recreatedOwner(t *testing.T) {
 		f.object("replicasets/shop/web-2", "ReplicaSet", "2", ownedBy("new"), nil)
 
 		f.expectWrites(target, shop, "")
-		f.expectSkipped(map[string]Reason{"deployments/shop/web": Recreated, "replicasets/shop/web-1": OwnerRecreated, "replicasets/shop/web-2": OwnerRecreated})
-		f.expectWrites(target, Options{Namespace: "shop", OnlyDeleted: true}, "")
-		f.expectSkipped(map[string]Reason{"replicasets/shop/web-1": OwnerRecreated})
+		f.expectSkipped(reasons{"replicasets/shop/web-1": OwnerSkipped})
 	})
 }
 
@@ -281,8 +264,10 @@ func TestNamespace_whatCannotComeBack(t *testing.T) {
 		f.check(err)
 		f.expectWarnings(p, map[Concern]string{
 			VolumeGone: "persistentvolumeclaims/shop/deleted persistentvolumeclaims/shop/reused", DefinitionMissing: "example.com/gadgets/shop/a",
-			AddressTaken: "services/specs/shop/taken", LoadBalancerGone: "services/specs/shop/free", UnknownOwners: "secrets/shop/a",
+			HasOperator:      "example.com/gadgets/shop/a example.com/widgets/shop/a",
+			LoadBalancerGone: "services/specs/shop/free", UnknownOwners: "secrets/shop/a",
 		})
+		f.expectSkipped(reasons{"services/specs/shop/taken": AddressTaken})
 		if !p.OtherKubernetes || p.SameKubernetes {
 			f.t.Error("the plan has not noticed the other kube-system")
 		}
@@ -308,7 +293,7 @@ func TestNamespace_refusals(t *testing.T) {
 		expect(active, shop, nil)
 
 		f.object("namespaces/shop", "Namespace", "new", nil, nil)
-		expect(terminating, Options{Namespace: "shop", OnlyDeleted: true}, nil)
+		expect(terminating, shop, nil)
 	})
 }
 
@@ -317,38 +302,13 @@ func TestNamespace_updatedAfterTheRevert(t *testing.T) {
 		f.object("deployments/shop/web", "Deployment", "web", nil, nil)
 		target := f.clear()
 		preview := f.revision()
-		result, err := f.expectWrites(target, shop, "namespaces/shop deployments/shop/web").Apply(f.t.Context(), func(int64) {})
+		_, err := f.expectWrites(target, shop, "namespaces/shop deployments/shop/web").Apply(f.t.Context(), func(int64) {})
 		f.check(err)
 		f.object("deployments/shop/web", "Deployment", "web", nil, fields{"updated": true})
 
-		if p := f.expectWrites(target, Options{Namespace: "shop", Preview: preview}, ""); p.Already != 2 {
-			f.t.Errorf("the resumed revert recognizes %d of its 2 writes", p.Already)
+		if p := f.expectWrites(target, Options{Namespace: "shop", Preview: preview}, ""); p.Already != 2 || !p.Irreversible {
+			f.t.Errorf("the resumed revert recognizes %d of its 2 writes; irreversible: %t", p.Already, p.Irreversible)
 		}
 		f.expectSkipped(map[string]Reason{})
-
-		// The undo must not leave the Deployment without its namespace.
-		f.expectWrites(result.Base, Options{Namespace: "shop", Preview: result.Revision}, "")
-		f.expectSkipped(map[string]Reason{"namespaces/shop": NamespaceInUse, "deployments/shop/web": Conflict})
-	})
-}
-
-func TestNamespace_keepsClaimsThatHaveData(t *testing.T) {
-	withShop(t, func(f *fixture) {
-		claim := func(name, uid, volume string) {
-			f.object("persistentvolumeclaims/shop/"+name, "PersistentVolumeClaim", uid, nil, fields{"volumeName": volume})
-		}
-		claim("recreated", "old", "gone")
-		target := f.revision()
-
-		for _, name := range []string{"recreated", "newer"} {
-			claim(name, name, name)
-			f.object("persistentvolumes/"+name, "PersistentVolume", "of-"+name, nil, fields{"claimRef": fields{"uid": name}})
-		}
-		claim("unbound", "unbound", "")
-
-		p := f.expectWrites(target, Options{Namespace: "shop"}, "persistentvolumeclaims/shop/unbound")
-		if p.Skipped[BoundClaim] != 2 || p.Failed() != 2 {
-			t.Errorf("skipped %v, want two claims", p.Skipped)
-		}
 	})
 }

@@ -15,6 +15,8 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/encoding/protodelim"
+
+	"github.com/conclave-kv/conclave/internal/kubernetes"
 )
 
 // LeasePolicy says what happens to a key that has a lease, or had one at the target revision.
@@ -30,39 +32,6 @@ const (
 	DetachLeased LeasePolicy = "detach"
 )
 
-// A Reason says why a key is not reverted.
-type Reason string
-
-// The reasons.
-const (
-	Leased       Reason = "leased"
-	LeaseExpired Reason = "lease_expired"
-	Conflict     Reason = "changed_after_preview"
-	TooLarge     Reason = "too_large"
-
-	// These apply to Kubernetes objects.
-	Recreated      Reason = "recreated"        // it has another UID, and may own pods
-	OwnerRecreated Reason = "owner_recreated"  // it belongs to an object that is not reverted for that reason
-	OwnerSkipped   Reason = "owner_skipped"    // its owner does not come back for another reason
-	OwnerMissing   Reason = "owner_missing"    // its owners are cluster-scoped, and no longer exist
-	Controlled     Reason = "controlled"       // its controller recomputes it
-	ControlledPod  Reason = "controlled_pod"   // its controller creates and deletes pods as needed
-	BoundClaim     Reason = "bound_claim"      // Kubernetes may delete the volume of a claim that disappears
-	NamespaceInUse Reason = "namespace_in_use" // deleting the namespace would leave objects behind
-	NeededByClaim  Reason = "needed_by_claim"  // it is an owner, the namespace or the volume of a bound claim
-	ScalesDown     Reason = "scales_down"      // a StatefulSet would lose a pod, and delete its bound claim
-	MayOwnClaim    Reason = "may_own_claim"    // the claims or their owners cannot be read
-
-	ClaimReplaced      Reason = "claim_replaced"         // Options.OnlyDeleted keeps a claim that has another UID and volume
-	VolumeWithoutClaim Reason = "volume_without_claim"   // Kubernetes may reclaim the volume
-	VersionRemoved     Reason = "version_removed"        // a definition lacks the version of a custom resource
-	UnknownKey         Reason = "unknown_encryption_key" // the API server may no longer have its encryption key
-	Unchecked          Reason = "unchecked"              // the user may not read its definition or claim
-)
-
-// expected are the reasons that do not make a revert incomplete, or only follow from another skipped key.
-var expected = []Reason{Leased, LeaseExpired, Controlled, ControlledPod, OwnerRecreated, OwnerSkipped, NamespaceInUse}
-
 // A Change takes one key from Before to After. nil means that the key does not exist.
 type Change struct {
 	Key           []byte
@@ -72,6 +41,17 @@ type Change struct {
 	concerns   []Concern
 	referenced bool // with Options.Namespace, an object of the target names it as an owner
 	group      int  // with Options.Namespace, changes of one group share a transaction; otherwise 0
+}
+
+// Verb returns "create", "change" or "delete".
+func (c Change) Verb() string {
+	switch {
+	case c.Before == nil:
+		return "create"
+	case c.After == nil:
+		return "delete"
+	}
+	return "change"
 }
 
 // Size returns about how many bytes a transaction needs for the change. The key appears three times: in the
@@ -123,11 +103,9 @@ type Options struct {
 	OnlyDeleted      bool // neither change nor delete a key
 	// ForeignLeases means that Target may be another cluster's, so its leases count as expired.
 	ForeignLeases bool
-	// Kubernetes applies all rules for its objects, and GuardClaims only the one that protects bound claims.
-	Kubernetes, GuardClaims bool
 	// EncryptionKeys are those that the API server has according to the user; see kubernetes.EncryptionKey.
 	EncryptionKeys []string
-	// Namespace selects the objects of a Kubernetes namespace. Keys must then be the API server's prefix.
+	// Namespace selects the objects of a Kubernetes namespace. It requires OnlyDeleted, and the API server's prefix in Keys.
 	Namespace string
 	// Report is called for each key that differs, and again if Apply skips it.
 	Report func(Change) error
@@ -139,6 +117,9 @@ type Plan struct {
 	Kept     int64 // because of KeepOthers or OnlyDeleted
 	Warnings map[Concern]Warning
 
+	KubernetesObjects int64 // that differ from the target, whether they are written, skipped or kept
+	Irreversible      bool  // it creates Kubernetes objects, or an earlier attempt has, and no revert deletes those
+
 	// With Options.Namespace, the UID of kube-system tells whether the target is the same Kubernetes
 	// cluster. If that is unknown, both fields are false.
 	SameKubernetes, OtherKubernetes bool
@@ -148,10 +129,10 @@ type Plan struct {
 	RemovedVersions map[string]bool // the versions behind VersionRemoved, as DEFINITION/VERSION
 	MissingOwners   map[string]bool // the keys of the owners behind OwnerMissing
 
-	keyspaces *keyspaces
-	claims    *claimGuard
-	bindings  map[string]binding // the volumes whose claims Apply checks again, by key
-	derived   map[string]bool    // the keys that a controller may write first without causing a conflict
+	keyspaces  *keyspaces
+	newClaims  map[string]kubernetes.Object // the claims that the plan creates, by key
+	newVolumes map[string]*objectChange     // the volumes whose claims Apply checks again, by key
+	derived    map[string]bool              // the keys that a controller may write first without causing a conflict
 
 	cluster *Cluster
 	opts    Options
@@ -172,12 +153,12 @@ func (c *Cluster) Plan(ctx context.Context, opts Options) (*Plan, error) {
 	if err != nil {
 		return nil, spoolError(err)
 	}
-	keyspaces := newKeyspaces(c, max(opts.Preview, opts.Current))
 	p := &Plan{
 		Counts: Counts{Skipped: map[Reason]int64{}}, Warnings: map[Concern]Warning{},
 		cluster: c, opts: opts, file: file, alive: map[int64]bool{}, sum: sha256.New(), starts: map[int64]bool{},
 		UnusedKeys: map[string]bool{}, RemovedVersions: map[string]bool{}, MissingOwners: map[string]bool{},
-		keyspaces: keyspaces, claims: newClaimGuard(keyspaces), bindings: map[string]binding{}, derived: map[string]bool{},
+		keyspaces: newKeyspaces(c, max(opts.Preview, opts.Current)),
+		newClaims: map[string]kubernetes.Object{}, newVolumes: map[string]*objectChange{}, derived: map[string]bool{},
 	}
 	if err = os.Remove(file.Name()); err == nil { // so that no values are left behind
 		err = p.fill(ctx)
@@ -287,8 +268,15 @@ func (p *Plan) planChange(ctx context.Context, out *bufio.Writer, c *Change, cur
 	if same(c.Before, c.After) {
 		return nil
 	}
+	object, err := p.findObject(ctx, c)
+	if err != nil {
+		return err
+	}
+	if object != nil {
+		p.KubernetesObjects++
+	}
 	if p.keeps(*c) {
-		return p.keep(ctx, *c)
+		return p.keep(c, object)
 	}
 
 	fmt.Fprintln(p.sum, len(c.Key), c.Before.GetModRevision(), len(c.Before.GetValue()), c.After == nil, len(c.After.GetValue()))
@@ -297,22 +285,25 @@ func (p *Plan) planChange(ctx context.Context, out *bufio.Writer, c *Change, cur
 	if err := p.applyLeasePolicy(ctx, c); err != nil || same(c.Before, c.After) {
 		return err
 	}
-	if same(current, c.After) || (p.opts.Kubernetes && isBack(*c, current)) {
+	createsObject := object != nil && c.Before == nil
+	if same(current, c.After) || (createsObject && object.isBack(current)) {
 		c.Skipped = ""
 		p.Already++
+		p.Irreversible = p.Irreversible || createsObject
 		return nil
 	}
 	if c.Skipped == "" && current.GetModRevision() != c.Before.GetModRevision() {
 		c.Skipped = p.conflict(*c)
 	}
-	if c.Skipped == "" {
-		if err := p.checkObject(ctx, c, p.objectRules()...); err != nil {
+	if c.Skipped == "" && object != nil {
+		if err := p.checkObject(ctx, object); err != nil {
 			return err
 		}
 	}
 
-	if c.Skipped == "" && p.opts.Kubernetes {
-		p.separate(*c)
+	if c.Skipped == "" && object != nil {
+		p.Irreversible = p.Irreversible || createsObject
+		p.separate(object)
 	}
 	p.add(*c)
 	if c.Skipped == "" {
@@ -325,21 +316,18 @@ func (p *Plan) planChange(ctx context.Context, out *bufio.Writer, c *Change, cur
 }
 
 // keep counts a change that the options exclude. If that hides a lost volume, it reports the change as skipped.
-func (p *Plan) keep(ctx context.Context, excluded Change) error {
-	c := Change{Key: excluded.Key, Before: excluded.Before, After: excluded.After}
-	if p.opts.Kubernetes {
-		if err := p.checkObject(ctx, &c, checkKeptClaim); err != nil {
-			return err
-		}
-		p.addWarnings(c)
+func (p *Plan) keep(c *Change, object *objectChange) error {
+	if object != nil {
+		c.Skipped = checkKeptClaim(object)
+		p.addWarnings(*c)
 	}
 
 	if c.Skipped == "" {
 		p.Kept++
 		return nil
 	}
-	p.add(c)
-	return p.opts.Report(c)
+	p.add(*c)
+	return p.opts.Report(*c)
 }
 
 // conflict returns the reason for skipping a key that has changed after the preview.

@@ -33,19 +33,16 @@ func TestRevert_writesNoRemovedVersion(t *testing.T) {
 			f.t.Errorf("%d keys have failed, for the versions %v", p.Failed(), p.RemovedVersions)
 		}
 
-		// The old definition would make the current objects unreadable.
-		f.expectWrites(target, Options{}, "secrets/shop/a")
-		f.expectSkipped(reasons{"example.com/widgets/shop/a": VersionRemoved, widgetDefinition: VersionRemoved})
-
 		// After a migration, the definition may still list the old version.
 		f.set(registry + widgetDefinition + `={"apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition",` +
 			`"metadata":{"name":"widgets.example.com","uid":"definition"},"spec":{"versions":[{"name":"v1"},{"name":"v2"}]},"status":{"storedVersions":["v2"]}}`)
 		f.expectWrites(target, claimScope("widget"), "")
 		f.expectSkipped(reasons{"example.com/widgets/shop/a": VersionRemoved})
 
+		const widget = "example.com/widgets/shop/a"
 		f.encrypted(widgetDefinition)
 		p = f.expectWrites(target, claimScope("widget"), "example.com/widgets/shop/a")
-		f.expectWarnings(p, map[Concern]string{UnknownVersion: "example.com/widgets/shop/a", OwnerReturns: "example.com/widgets/shop/a"})
+		f.expectWarnings(p, map[Concern]string{UnknownVersion: widget, OwnerReturns: widget, HasOperator: widget})
 	})
 }
 

@@ -234,6 +234,25 @@ func (f *fixture) fill(n, perTxn int, value string) int64 {
 	return f.revision()
 }
 
+// The undo of such a revert also reverts the other client's write, so the result must say that.
+func TestRevert_lostResponseAfterAnotherWrite(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		target := f.set("k/a=old")
+		p := f.plan("k/", target, f.set("k/a=new"), SkipLeased)
+		f.set("k/b=theirs")
+		f.txnHook = func(send func() error) error {
+			f.txnHook = nil
+			return errors.Join(send(), context.DeadlineExceeded)
+		}
+
+		r, err := p.Apply(t.Context(), func(int64) {})
+		if err != nil || r.Changed != 1 || !r.Shared {
+			t.Errorf("result %+v, error %v", r, err)
+		}
+	})
+}
+
 func TestRevert_resumes(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		f := start(t, nil)

@@ -6,23 +6,16 @@ import (
 	"github.com/conclave-kv/conclave/internal/kubernetes"
 )
 
-// A binding is a PersistentVolume that needs its claim: without that, Kubernetes deletes or erases it.
-type binding struct {
-	keyspace *keyspace
-	name     string
-	volume   kubernetes.Object
-}
-
-// heldBy reports whether a claim keeps the volume.
-func (b binding) heldBy(claim kubernetes.Object) bool {
-	boundElsewhere := claim.Volume != "" && claim.Volume != b.name
-	return claim.UID == b.volume.ClaimUID && !claim.Terminating && !boundElsewhere
+// holds reports whether a claim keeps a PersistentVolume. Otherwise, Kubernetes deletes or erases that.
+func holds(claim kubernetes.Object, volume *objectChange) bool {
+	boundElsewhere := claim.Volume != "" && claim.Volume != volume.name.Name
+	return claim.UID == volume.after.ClaimUID && !claim.Terminating && !boundElsewhere
 }
 
 // checkVolume skips a volume that Kubernetes would reclaim, because its claim neither exists nor is written first.
 func (p *Plan) checkVolume(ctx context.Context, c *objectChange) (Reason, error) {
 	switch {
-	case c.name.Resource != kubernetes.Volumes, c.After == nil:
+	case c.name.Resource != kubernetes.Volumes:
 		return "", nil
 	case c.after.Unreadable:
 		return VolumeWithoutClaim, nil
@@ -30,42 +23,54 @@ func (p *Plan) checkVolume(ctx context.Context, c *objectChange) (Reason, error)
 		return "", nil
 	}
 
-	b := binding{keyspace: c.keyspace, name: c.name.Name, volume: c.after}
-	claim, planned := p.claims.planned[c.keyspace.prefix+c.after.Claim.Path()]
+	claim, planned := p.newClaims[c.prefix+c.after.Claim.Path()]
 	if !planned {
 		var err error
-		claim, err = p.keyspaces.get(ctx, c.keyspace, c.after.Claim)
-		if isForbidden(err) {
-			return Unchecked, nil
-		} else if err != nil {
+		if claim, err = p.keyspaces.get(ctx, c.prefix, c.after.Claim); err != nil {
 			return "", err
 		}
 	}
 	mayBeCollected := planned && len(claim.Owners) > 0 // its owners may be gone, or may return too late
-	if !b.heldBy(claim) || mayBeCollected {
+	if !holds(claim, c) || mayBeCollected {
 		return VolumeWithoutClaim, nil
 	}
 
-	p.bindings[string(c.Key)] = b
+	p.newVolumes[string(c.Key)] = c
 	return "", nil
 }
 
 // lostClaim repeats checkVolume just before a write. The claim may have been deleted since the preview, or skipped.
 func (p *Plan) lostClaim(ctx context.Context, c Change) (bool, error) {
-	b, needsClaim := p.bindings[string(c.Key)]
-	if !needsClaim {
+	volume := p.newVolumes[string(c.Key)]
+	if volume == nil {
 		return false, nil
 	}
 
-	claim, err := newKeyspaces(p.cluster, 0).get(ctx, b.keyspace, b.volume.Claim)
-	return !b.heldBy(claim), err
+	claim, err := newKeyspaces(p.cluster, 0).get(ctx, volume.prefix, volume.after.Claim)
+	return !holds(claim, volume), err
+}
+
+// checkReplicas skips a StatefulSet that may adopt more pods than it has replicas, and would then delete their claims.
+func (p *Plan) checkReplicas(ctx context.Context, c *objectChange) (reason Reason, err error) {
+	set := c.after.StatefulSet
+	if set == nil || !set.DeletesWhenScaled {
+		return "", nil
+	}
+
+	err = p.keyspaces.each(ctx, c.prefix+kubernetes.Claims+"/"+c.name.Namespace+"/", func(claim string, _ []byte) bool {
+		if ordinal, belongs := set.Ordinal(claim); belongs && !set.HasPod(ordinal) {
+			reason = ScalesDown
+		}
+		return reason == ""
+	})
+	return reason, err
 }
 
 // checkKeptClaim reports a claim that Options.OnlyDeleted keeps although it was created again. Its workload runs on
 // another volume than in the target, so the revert has not brought its data back.
-func checkKeptClaim(_ context.Context, c *objectChange) (Reason, error) {
+func checkKeptClaim(c *objectChange) Reason {
 	if c.name.Resource != kubernetes.Claims || c.After == nil || c.after.Ephemeral {
-		return "", nil
+		return ""
 	}
 	if c.before.Unreadable || c.after.Unreadable {
 		c.warn(UnknownClaim)
@@ -73,7 +78,7 @@ func checkKeptClaim(_ context.Context, c *objectChange) (Reason, error) {
 
 	// Both may be unbound, or somebody has bound the new claim to the old volume.
 	if areDifferentObjects(c.before, c.after) && c.before.Volume != c.after.Volume {
-		return ClaimReplaced, nil
+		return ClaimReplaced
 	}
-	return "", nil
+	return ""
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,8 +14,7 @@ type Object struct {
 	// Unreadable means that the API server stored the value, but it is encrypted or cannot be decoded.
 	Unreadable bool
 
-	Kind, UID   string
-	Custom      bool     // it is a custom resource
+	UID         string
 	Version     string   // of a custom resource, such as v1beta1
 	Terminating bool     // it has a deletionTimestamp
 	Owners      []string // their UIDs
@@ -52,25 +50,34 @@ const (
 	cborPrefix      = "\xd9\xd9\xf7"
 )
 
-// defaultPrefix is the default of the API server's --etcd-prefix.
-const defaultPrefix = "/registry/"
+// IsStored reports whether a value has one of the formats of the API server. A manifest that people write has no UID.
+func IsStored(value []byte) bool {
+	starts := func(prefix string) bool { return bytes.HasPrefix(value, []byte(prefix)) }
+	if starts("{") {
+		return bytes.Contains(value, []byte(`"apiVersion"`)) && bytes.Contains(value, []byte(`"uid"`))
+	}
+	return starts(protobufPrefix) || starts(encryptedPrefix) || starts(cborPrefix)
+}
 
-// Read describes a stored value. It returns the zero Object for the values of other programs.
-func Read(key string, value []byte) Object {
-	switch {
-	case bytes.HasPrefix(value, []byte(protobufPrefix)):
+// Read describes a stored value. It returns the zero Object for a value in another format.
+func Read(value []byte) Object {
+	if !IsStored(value) {
+		return Object{}
+	}
+
+	if bytes.HasPrefix(value, []byte(protobufPrefix)) {
 		if fields, ok := decodeEnvelope(value); ok {
 			return describe(fields)
 		}
-		return Object{Unreadable: true}
-	case bytes.HasPrefix(value, []byte(encryptedPrefix)):
-		return Object{Unreadable: true}
-	case bytes.HasPrefix(value, []byte(cborPrefix)):
-		return Object{Unreadable: strings.HasPrefix(key, defaultPrefix)}
-	case bytes.HasPrefix(value, []byte("{")) && bytes.Contains(value, []byte(`"apiVersion"`)):
-		return readJSON(key, value)
 	}
-	return Object{}
+
+	var fields map[string]any
+	if json.Unmarshal(value, &fields) != nil {
+		return Object{Unreadable: true}
+	}
+	o := describe(fields)
+	_, o.Version, _ = strings.Cut(at[string](fields, "apiVersion"), "/")
+	return o
 }
 
 // Unencrypted is the EncryptionKey of a value in plaintext. The API server reads those with the provider "identity".
@@ -94,32 +101,8 @@ func EncryptionKey(value []byte) string {
 	return string(bytes.Join(parts[:len(parts)-1], []byte(":"))) // the last part is the ciphertext
 }
 
-// readJSON accepts an object only under the key that the API server would use, because other programs store manifests too.
-func readJSON(key string, value []byte) Object {
-	var fields map[string]any
-	if json.Unmarshal(value, &fields) != nil {
-		return Object{Unreadable: strings.HasPrefix(key, defaultPrefix)}
-	}
-
-	name := path.Join(at[string](fields, "metadata", "namespace"), at[string](fields, "metadata", "name"))
-	directory, named := strings.CutSuffix(key, "/"+name)
-	group, version, _ := strings.Cut(at[string](fields, "apiVersion"), "/")
-	inGroup := path.Base(path.Dir(directory)) == group
-	if !named || (!inGroup && !strings.HasPrefix(key, defaultPrefix)) {
-		return Object{}
-	}
-
-	o := describe(fields)
-	if inGroup && isCustomGroup(group) {
-		o.Custom = true
-		o.Version = version
-	}
-	return o
-}
-
 func describe(fields map[string]any) Object {
 	o := Object{
-		Kind:        at[string](fields, "kind"),
 		UID:         at[string](fields, "metadata", "uid"),
 		Terminating: at[any](fields, "metadata", "deletionTimestamp") != nil,
 	}
@@ -129,7 +112,7 @@ func describe(fields map[string]any) Object {
 	}
 
 	spec := fields["spec"]
-	switch at[string](fields, "apiVersion") + " " + o.Kind {
+	switch at[string](fields, "apiVersion") + " " + at[string](fields, "kind") {
 	case "apps/v1 ReplicaSet":
 		o.Idle = fmt.Sprint(at[any](spec, "replicas")) == "0"
 	case "apps/v1 StatefulSet":
@@ -196,13 +179,4 @@ func at[T any](value any, names ...string) T {
 	}
 	found, _ := value.(T)
 	return found
-}
-
-// MayOwnPods reports whether a controller may run pods for the object.
-func (o Object) MayOwnPods() bool {
-	switch o.Kind {
-	case "Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob", "ReplicationController":
-		return true
-	}
-	return o.Custom
 }

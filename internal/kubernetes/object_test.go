@@ -48,33 +48,33 @@ func TestRead(t *testing.T) {
 	wantSet := &StatefulSet{ClaimPrefixes: []string{"data-db-"}, FirstOrdinal: 5, Replicas: 3, DeletesWhenScaled: true}
 
 	for _, tc := range []struct {
-		key, value string
-		want       Object
+		value string
+		want  Object
 	}{
-		{"/k", string(envelope("v1", "Pod", metadata)), Object{Kind: "Pod", UID: "u", Terminating: true, Owners: []string{"owner"}, Controlled: true}},
-		{"/k", string(envelope("v1", "Service", service)), Object{Kind: "Service", Addresses: []string{"10.0.0.1", "30080"}, LoadBalancer: true}},
-		{"/k", string(envelope("v1", "Service", bytesField(2, bytesField(18, "None")))), Object{Kind: "Service"}},
-		{"/k", string(envelope("v1", "PersistentVolumeClaim", bytesField(2, bytesField(3, "v")))), Object{Kind: "PersistentVolumeClaim", Volume: "v"}},
-		{"/k", string(envelope("v1", "PersistentVolume", volume)), Object{Kind: "PersistentVolume", Claim: Key{Claims, "shop", "data"}, ClaimUID: "c", Retained: true}},
-		{"/k", string(envelope("v1", "Service", bytesField(2, bytesField(2, bytesField(1, "app"), bytesField(2, "web"))))), Object{Kind: "Service", HasSelector: true}},
-		{"/k", string(envelope("v1", "Secret", token, bytesField(3, "kubernetes.io/service-account-token"))), Object{Kind: "Secret", AccountUID: "a"}},
-		{"/k", string(envelope("v1", "Secret", token, bytesField(3, "Opaque"))), Object{Kind: "Secret"}},
-		{"/k", string(envelope("batch/v1", "CronJob", bytesField(2, varintField(4, 0)))), Object{Kind: "CronJob", Runs: true}},
-		{"/k", string(envelope("batch/v1", "CronJob", bytesField(2, varintField(4, 1)))), Object{Kind: "CronJob"}},
-		{"/k", string(envelope("batch/v1", "Job", jobCondition("Suspended", "False"))), Object{Kind: "Job", Runs: true}},
-		{"/k", string(envelope("batch/v1", "Job", jobCondition("Complete", "True"))), Object{Kind: "Job"}},
-		{"/k", string(envelope("apps/v1", "ReplicaSet", bytesField(2, varintField(1, 0)))), Object{Kind: "ReplicaSet", Idle: true}},
-		{"/k", string(set), Object{Kind: "StatefulSet", StatefulSet: wantSet}},
-		{"/k", "k8s:enc:aescbc:v1:key:...", Object{Unreadable: true}},
-		{"/k", "k8s\x00\xff", Object{Unreadable: true}},
-		{"/other/example.com/widgets/shop/a", widget, Object{Kind: "Widget", UID: "u", Custom: true, Version: "v1"}},
-		{"/registry/" + Definitions + "/a", definition, Object{Kind: "CustomResourceDefinition", UID: "u", Versions: []string{"v1", "v2"}, StoredVersions: []string{"v1"}}},
-		{"/manifests/shop/a", widget, Object{}},
-		{"/config/app", `{"apiVersion"`, Object{}},
-		{"/config/app", cborPrefix, Object{}},
+		{string(envelope("v1", "Pod", metadata)), Object{UID: "u", Terminating: true, Owners: []string{"owner"}, Controlled: true}},
+		{string(envelope("v1", "Service", service)), Object{Addresses: []string{"10.0.0.1", "30080"}, LoadBalancer: true}},
+		{string(envelope("v1", "Service", bytesField(2, bytesField(18, "None")))), Object{}},
+		{string(envelope("v1", "PersistentVolumeClaim", bytesField(2, bytesField(3, "v")))), Object{Volume: "v"}},
+		{string(envelope("v1", "PersistentVolume", volume)), Object{Claim: Key{Claims, "shop", "data"}, ClaimUID: "c", Retained: true}},
+		{string(envelope("v1", "Service", bytesField(2, bytesField(2, bytesField(1, "app"), bytesField(2, "web"))))), Object{HasSelector: true}},
+		{string(envelope("v1", "Secret", token, bytesField(3, "kubernetes.io/service-account-token"))), Object{AccountUID: "a"}},
+		{string(envelope("v1", "Secret", token, bytesField(3, "Opaque"))), Object{}},
+		{string(envelope("batch/v1", "CronJob", bytesField(2, varintField(4, 0)))), Object{Runs: true}},
+		{string(envelope("batch/v1", "CronJob", bytesField(2, varintField(4, 1)))), Object{}},
+		{string(envelope("batch/v1", "Job", jobCondition("Suspended", "False"))), Object{Runs: true}},
+		{string(envelope("batch/v1", "Job", jobCondition("Complete", "True"))), Object{}},
+		{string(envelope("apps/v1", "ReplicaSet", bytesField(2, varintField(1, 0)))), Object{Idle: true}},
+		{string(set), Object{StatefulSet: wantSet}},
+		{"k8s:enc:aescbc:v1:key:...", Object{Unreadable: true}},
+		{"k8s\x00\xff", Object{Unreadable: true}},
+		{widget, Object{UID: "u", Version: "v1"}},
+		{definition, Object{UID: "u", Version: "v1", Versions: []string{"v1", "v2"}, StoredVersions: []string{"v1"}}},
+		{`{"apiVersion":"v1","kind":"Pod"}`, Object{}},
+		{`{"apiVersion"`, Object{}},
+		{cborPrefix, Object{Unreadable: true}},
 	} {
-		if got := Read(tc.key, []byte(tc.value)); !reflect.DeepEqual(got, tc.want) {
-			t.Errorf("%s = %q:\n got %+v\nwant %+v", tc.key, tc.value, got, tc.want)
+		if got := Read([]byte(tc.value)); !reflect.DeepEqual(got, tc.want) {
+			t.Errorf("%q:\n got %+v\nwant %+v", tc.value, got, tc.want)
 		}
 	}
 }

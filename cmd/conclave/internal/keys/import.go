@@ -82,7 +82,6 @@ func runImport(c *cli.Context) error {
 
 	j := &importJob{planJob: job, from: from, set: set, full: set.FullKeys(prefix)}
 	j.KeepOthers = !c.Bool("prune")
-	j.GuardClaims = c.Bool("prune")
 	diffByDefault := !c.IsSet("values") && !c.Bool("yes")
 	j.values = j.values || diffByDefault
 	j.resume = j.resumeLine
@@ -109,6 +108,7 @@ func (j *importJob) preview(ctx context.Context) (*revert.Plan, error) {
 	if j.doublePrefixKey != "" {
 		session.PrintMessage(j.Stderr, "Warning: ", j.fullKeysAdvice(j.doublePrefixKey))
 	}
+	j.warnKubernetes(plan)
 	j.warnIgnored(ctx)
 	return plan, nil
 }

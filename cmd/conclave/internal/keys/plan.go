@@ -25,6 +25,8 @@ func planFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.Int64Flag{Name: "preview-rev", Usage: "resume or apply an earlier preview: skip keys that changed after this revision (default: the current one)"},
 		&cli.StringFlag{Name: "preview-id", Usage: "with --preview-rev: fail unless the differences are still those of the preview that printed this ID"},
+		&cli.StringSliceFlag{Name: "kube-encryption-key", Usage: "encryption key that the Kubernetes API server still has although no object uses it, " +
+			"as the preview names it, such as aescbc:v1:key1 (repeatable)"},
 		decodeFlag(),
 		&cli.IntFlag{Name: "limit", Value: 100, Usage: "maximum number of keys to list, or 0 for all; the default does not apply to -w json"},
 		&cli.BoolFlag{Name: "dry-run", Usage: "only show the preview"},
@@ -58,6 +60,7 @@ func newPlanJob(c *cli.Context, key string, keys revert.Keys) (*planJob, error) 
 
 	j := &planJob{verb: c.Command.Name, key: key, result: session.Fields{}, values: c.Bool("values"), notes: c.App.Writer, limit: c.Int("limit")}
 	j.Options = revert.Options{Keys: keys, Leases: leases, Preview: c.Int64("preview-rev"), Report: j.list}
+	j.EncryptionKeys = c.StringSlice("kube-encryption-key")
 	if (c.IsSet("preview-rev") && j.Preview <= 0) || j.limit < 0 {
 		return nil, exit.Failf(exit.BadArgs, "--preview-rev must be positive, and --limit must not be negative")
 	}
@@ -125,46 +128,37 @@ func (j *planJob) compare(ctx context.Context, target revert.Scan) (plan *revert
 	return plan, nil
 }
 
-// skipReasons has the text for each reason, and what the user can do.
-var skipReasons = map[revert.Reason]struct{ text, advice string }{
-	revert.Leased:       {"has or had a lease", "Such keys usually belong to a running process, such as the holder of a lock; see --leased-keys."},
-	revert.LeaseExpired: {"its lease has expired", "With --leased-keys detach, such keys are written without a lease and never expire."},
-	revert.Conflict:     {"changed after the preview", "For a new preview, run the original command again."},
-	revert.TooLarge:     {"exceeds --max-request-bytes", "Write such keys with conclave put, or raise that flag on the members."},
+// skipAdvice says what the user can do about a skipped key.
+var skipAdvice = map[revert.Reason]string{
+	revert.Leased:       "Such keys usually belong to a running process, such as the holder of a lock; see --leased-keys.",
+	revert.LeaseExpired: "With --leased-keys detach, such keys are written without a lease and never expire.",
+	revert.Conflict:     "For a new preview, run the original command again.",
+	revert.TooLarge:     "Write such keys with conclave put, or raise that flag on the members.",
 
-	revert.Recreated: {"created again, with another UID", "Overwriting such a Kubernetes object would leave its pods running. " +
-		"Either correct the new object with kubectl, or delete it with kubectl, which also deletes what it owns, and run the original command again."},
-	revert.OwnerRecreated: {"its owner was created again", "Such objects can be reverted only together with their owner."},
-	revert.OwnerSkipped:   {"its owner is skipped", "Kubernetes would delete such objects again."},
-	revert.Controlled:     {"left to its controller", "Controllers recompute such objects from their owners. An owner outside the namespace is not reverted."},
-	revert.OwnerMissing: {"its owner no longer exists", "Kubernetes would delete such objects. " +
-		"Revert the owner's key first, and run the original command again, or correct the object with kubectl."},
-	revert.ControlledPod: {"a pod with a controller", "Controllers create and delete their pods as needed."},
-	revert.BoundClaim: {"a claim with a volume", "Deleting or replacing such a claim can delete the data on its volume. " +
-		"If you no longer need that data, delete the claim with kubectl, and run the original command again."},
-	revert.NeededByClaim: {"a claim with a volume depends on it", "Reverting the owner, namespace or volume of a claim can delete the data on that volume. " +
-		"If you no longer need that data, delete the claim and its workload with kubectl, and run the original command again."},
-	revert.ScalesDown: {"too few replicas for its claims", "With whenScaled: Delete, a StatefulSet deletes the claims of the pods beyond its replicas. " +
-		"Correct or create it with kubectl, with enough replicas. If you no longer need the data, then scale it down."},
-	revert.MayOwnClaim: {"may own a claim with a volume", "The claims or their owners are encrypted, or you may not read all of the API server's keys. " +
-		"Check the ownerReferences of the claims, and then delete or correct the object with kubectl."},
-	revert.NamespaceInUse: {"the namespace is still in use", "It has objects that changed after the preview."},
-
-	revert.ClaimReplaced: {"a new claim with another volume", "The data of the old claim is not back. Check with kubectl get pv that its volume still exists. " +
-		"If you need none of the data that the workload has now, delete the workload and the new claim with kubectl, and run the original command again."},
-	revert.VolumeWithoutClaim: {"a volume whose claim is missing", "Its reclaim policy is not Retain, so Kubernetes would delete its data. " +
-		"Bring back the claim and any owner of it first, and run the original command again. If volumes or claims are encrypted, correct the volume with kubectl instead."},
-	revert.VersionRemoved: {"a version that the definition lacks", "Once that version is removed, the API server can list that kind in no namespace. " +
-		"Read the object with conclave snapshot get or conclave get --rev, and apply it with kubectl in a current version."},
-	revert.UnknownKey: {"its encryption key is not in use", "Without that key, the API server could list that kind in no namespace."},
-	revert.Unchecked: {"cannot be checked", "You may not read its CustomResourceDefinition or its claim. " +
-		"Run the original command as a user who may read all of the API server's keys."},
+	revert.Live: "Change or delete such objects with kubectl; conclave get --rev or conclave snapshot get shows the old ones. " +
+		"conclave revert overwrites only a single ConfigMap or Secret that you name without --prefix, and that has the same UID and owners.",
+	revert.Controlled:   "Controllers create such objects as needed.",
+	revert.OwnerSkipped: "Kubernetes would delete such objects again.",
+	revert.OwnerMissing: "Kubernetes would delete such objects. " +
+		"Revert the owner's key first, and run the original command again, or create the object with kubectl.",
+	revert.AddressTaken: "Traffic would reach the wrong pods. " +
+		"Read the Service with conclave snapshot get or conclave get --rev, and create it with kubectl, without its cluster IPs and node ports.",
+	revert.ScalesDown: "With whenScaled: Delete, a StatefulSet deletes the claims of the pods beyond its replicas. " +
+		"Create it with kubectl, with enough replicas. If you no longer need the data, then scale it down.",
+	revert.ClaimReplaced: "The data of the old claim is not back. Check with kubectl get pv that its volume still exists. " +
+		"If you need none of the data that the workload has now, delete the workload and the new claim with kubectl, and run the original command again.",
+	revert.VolumeWithoutClaim: "Its reclaim policy is not Retain, so Kubernetes would delete its data. " +
+		"Bring back the claim and any owner of it first, and run the original command again. If volumes or claims are encrypted, create the volume with kubectl instead.",
+	revert.VersionRemoved: "Once that version is removed, the API server can list that kind in no namespace. " +
+		"Read the object with conclave snapshot get or conclave get --rev, and apply it with kubectl in a current version.",
+	revert.UnknownKey: "Without that key, the API server could list that kind in no namespace.",
+	revert.Unchecked: "You may not read its CustomResourceDefinition, the claims or the other Services. " +
+		"Run the original command as a user who may read all of the API server's keys.",
 }
 
 func (j *planJob) describeSkipped(skipped map[revert.Reason]int64) {
 	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
-		r := skipReasons[reason]
-		fmt.Fprintf(j.notes, "Skipping %s (%s). %s\n", printing.Count(skipped[reason], "key"), r.text, r.advice)
+		fmt.Fprintf(j.notes, "Skipping %s (%s). %s\n", printing.Count(skipped[reason], "key"), reason.Text(), skipAdvice[reason])
 	}
 }
 
@@ -185,18 +179,11 @@ func (j *planJob) list(c revert.Change) error {
 }
 
 func (j *planJob) describe(c revert.Change) printing.Report {
-	verb := "change"
-	if c.Before == nil {
-		verb = "create"
-	} else if c.After == nil {
-		verb = "delete"
-	}
-
-	fields := changeFields(verb, c, j.values)
-	line := verb + " " + visibleLine(Readable(c.Key))
+	fields := changeFields(c.Verb(), c, j.values)
+	line := c.Verb() + " " + visibleLine(Readable(c.Key))
 	if c.Skipped != "" {
 		fields["skipped"] = c.Skipped
-		line = fmt.Sprintf("skip   %s (%s)", Readable(c.Key), skipReasons[c.Skipped].text)
+		line = fmt.Sprintf("skip   %s (%s)", Readable(c.Key), c.Skipped.Text())
 	}
 
 	withDiff := j.values && c.Skipped == ""
@@ -259,7 +246,10 @@ func (j *planJob) apply(plan *revert.Plan) error {
 	}
 
 	base := strconv.FormatInt(result.Base, 10)
+	wrote := result.Writes() > 0 || result.Already > 0 || result.Uncertain
 	switch {
+	case plan.Irreversible && wrote:
+		fmt.Fprintln(j.notes, "To delete a Kubernetes object again, use kubectl.")
 	case result.Uncertain:
 		fmt.Fprintf(j.notes, "More keys may have been written. To undo the %s and any later changes to these keys, run:\n  %s\n",
 			j.verb, j.revertLine("--to-rev", base))
@@ -302,7 +292,7 @@ func (j *planJob) undoLine(ctx context.Context, r revert.Result) string {
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	undo := revert.Options{Keys: j.Keys, Target: j.cluster.Scan(ctx, j.Keys, r.Base), Preview: last, Leases: revert.SkipLeased, Namespace: j.Namespace}
+	undo := revert.Options{Keys: j.Keys, Target: j.cluster.Scan(ctx, j.Keys, r.Base), Preview: last, Leases: revert.SkipLeased}
 	undo.Report = func(revert.Change) error { return nil }
 	if plan, err := j.cluster.Plan(ctx, undo); err == nil {
 		plan.Close()
@@ -313,9 +303,6 @@ func (j *planJob) undoLine(ctx context.Context, r revert.Result) string {
 
 // revertLine returns the command line that reverts the same keys.
 func (j *planJob) revertLine(flags ...string) string {
-	if j.Namespace != "" {
-		flags = append(flags, "--kube-namespace", j.Namespace)
-	}
 	if j.Keys.End != "" {
 		flags = append(flags, "--prefix")
 	}
@@ -327,6 +314,9 @@ func (j *planJob) commandLine(verb string, flags []string, args ...string) strin
 	words := append([]string{verb}, flags...)
 	if j.Leases != revert.SkipLeased {
 		words = append(words, "--leased-keys", string(j.Leases))
+	}
+	for _, key := range j.EncryptionKeys {
+		words = append(words, "--kube-encryption-key", key)
 	}
 	if slices.ContainsFunc(args, func(arg string) bool { return len(arg) > 1 && arg[0] == '-' }) {
 		words = append(words, "--")

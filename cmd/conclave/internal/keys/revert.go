@@ -26,16 +26,15 @@ func revertCommand(openSnapshot SnapshotOpener) *cli.Command {
 		ArgsUsage: "<key>",
 		Description: "Shows which keys it would create, change and delete, asks for confirmation, and then writes new revisions, in\n" +
 			"transactions of up to 128 keys. A key that changes after the preview is skipped, and the exit code is then 1.\n" +
-			"The command prints how to undo the revert, and how to resume it if it is interrupted. See docs/undo.md.",
+			"The command prints how to undo the revert, and how to resume it if it is interrupted.\n" +
+			"In Kubernetes, it brings back deleted objects, never deletes one, and overwrites only a single ConfigMap or Secret. See docs/undo.md.",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "prefix", Usage: "revert all keys with this prefix"},
 			&cli.StringFlag{Name: "to", Usage: "time to revert to, such as " + timeline.Examples},
 			&cli.Int64Flag{Name: "to-rev", Usage: "revision to revert to"},
 			&cli.StringFlag{Name: "to-snapshot", Usage: "snapshot to revert to: a file of conclave or etcd, or a backup location"},
-			&cli.BoolFlag{Name: "only-deleted", Usage: "only create missing keys; never change or delete a key"},
-			&cli.StringFlag{Name: "kube-namespace", Usage: "with --prefix /registry/: revert only this Kubernetes namespace and its objects, owners first"},
-			&cli.StringSliceFlag{Name: "kube-encryption-key", Usage: "encryption key that the API server still has although no object uses it, " +
-				"as the preview names it, such as aescbc:v1:key1 (repeatable)"},
+			&cli.BoolFlag{Name: "only-deleted", Usage: "only bring back the keys that were deleted since, all of them; never change or delete a key"},
+			&cli.StringFlag{Name: "kube-namespace", Usage: "with --prefix /registry/ and --only-deleted: bring back this Kubernetes namespace and its objects, owners first"},
 			&cli.StringFlag{Name: "leased-keys", Value: string(revert.SkipLeased), Usage: "for keys that have or had a lease: skip; include, unless the lease has expired; " +
 				"or detach, which is include but writes the keys of expired leases without a lease"},
 			&cli.BoolFlag{Name: "values", Usage: "show the values in the preview"},
@@ -77,8 +76,6 @@ func runRevert(c *cli.Context, openSnapshot SnapshotOpener) error {
 	}
 
 	j.OnlyDeleted = c.Bool("only-deleted")
-	j.Kubernetes = true
-	j.EncryptionKeys = c.StringSlice("kube-encryption-key")
 	j.resume = j.resumeCommand
 	j.noteSiblings()
 	return j.run(c, j.preview)
@@ -214,8 +211,8 @@ func (j *revertJob) resumeCommand() string {
 	if j.OnlyDeleted {
 		flags = append(flags, "--only-deleted")
 	}
-	for _, key := range j.EncryptionKeys {
-		flags = append(flags, "--kube-encryption-key", key)
+	if j.Namespace != "" {
+		flags = append(flags, "--kube-namespace", j.Namespace)
 	}
 
 	for _, f := range backupFlags() {

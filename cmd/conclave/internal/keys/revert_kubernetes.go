@@ -31,6 +31,8 @@ func kubeNamespace(c *cli.Context) (string, error) {
 		return "", exit.Failf(exit.BadArgs, "invalid --kube-namespace %q: it is not the name of a namespace", name)
 	case !c.Bool("prefix") || !strings.HasSuffix(c.Args().First(), "/"):
 		return "", exit.Failf(exit.BadArgs, "--kube-namespace requires %s", registryHint)
+	case !c.Bool("only-deleted"):
+		return "", exit.Failf(exit.BadArgs, "--kube-namespace requires --only-deleted: revert only brings back deleted objects. To change existing ones, use kubectl")
 	}
 	return name, nil
 }
@@ -48,27 +50,24 @@ func explainNamespace(err error, name string) error {
 	return err
 }
 
+// preventRepeat is the advice for revert.MayRepeat.
+const preventRepeat = "Before you start it, delete the Job, or set the CronJob's status.lastScheduleTime to the current time with " +
+	"kubectl patch --subresource status. Suspending a CronJob only postpones the run until it is resumed"
+
 // concernTexts has the warning for each concern. %s is the number of objects.
 var concernTexts = map[revert.Concern]string{
-	revert.OtherUID: "overwriting %s with another UID: they were deleted and created again. " +
-		"Kubernetes sees no deletion, so what belongs to the new objects stays",
-	revert.UnknownUID: "cannot compare the UIDs of %s, which are encrypted or unreadable. " +
-		"If one was deleted and created again, the new object's pods stay",
 	revert.UnknownOwners: "cannot read %s, probably because of encryption at rest. They are ordered by kind and name instead of by owner, " +
 		"and their volumes and addresses are not checked. The API server must still have their encryption key",
 	revert.VolumeGone: "the data of %s cannot come back: the PersistentVolume was deleted, or is bound to another claim. " +
 		"Restore the data from a backup of the volume",
 	revert.DefinitionMissing: "the CustomResourceDefinition of %s is missing, so Kubernetes does not serve them until you install it again",
-	revert.AddressTaken: "another Service now has the cluster IP or node port of %s, so traffic may reach the wrong pods. " +
-		"After the revert, create these Services again without their old addresses",
-	revert.LoadBalancerGone: "the load balancer of %s cannot come back; a new one may have another external address",
-	revert.NamespaceDeleted: "the target lacks the namespace, so the revert deletes %s for the namespace itself, and runs no finalizers",
-	revert.HasController: "overwriting or deleting %s that a controller maintains. That can stop all pods of a Deployment at once, " +
-		"or leave a Service on old pods. Revert only their owners, or use --kube-namespace, which skips them",
+	revert.LoadBalancerGone:  "the load balancer of %s cannot come back; a new one may have another external address",
 	revert.OwnerReturns: "bringing back %s that can own others. The garbage collector remembers deleted owners, and would delete their dependents " +
 		"again, even days later. Restart kube-controller-manager before you continue, unless it has started since the deletion",
+	revert.HasOperator: "bringing back %s that an operator may manage. Stop the operator before you continue. " +
+		"Otherwise it may replace what is not back yet, such as a Secret with a generated password",
 	revert.MayRepeat: "%s may run again: a CronJob repeats its last run, and a Job that had not finished starts again. If one must not, " +
-		"stop kube-controller-manager now, and start it after you have reverted and then suspended that object",
+		"stop kube-controller-manager now. " + preventRepeat,
 	revert.UnknownVersion: "cannot check that the CustomResourceDefinition still has the version of %s, because of encryption at rest. " +
 		"If that version was removed, do not continue: the API server could list that kind in no namespace",
 	revert.UnknownClaim: "cannot check that %s still have their old volumes, because the claims are encrypted. Compare them with kubectl get pv",
@@ -78,10 +77,10 @@ var concernTexts = map[revert.Concern]string{
 var remedies = map[revert.Concern]string{
 	revert.OwnerReturns: "Restart kube-controller-manager, unless it has started since these objects were deleted. " +
 		"Otherwise its garbage collector may delete what they own.",
-	revert.MayRepeat:         "Suspend the CronJobs and Jobs that must not repeat their last run, and check with kubectl get jobs whether one has started.",
+	revert.HasOperator:       "Start the operators that you have stopped, once all objects are back.",
+	revert.MayRepeat:         "If a CronJob or Job must not run again, keep kube-controller-manager stopped. " + preventRepeat + ".",
 	revert.VolumeGone:        "Restore the data of the claims whose volumes are gone from backups of those volumes.",
 	revert.DefinitionMissing: "Install the missing CustomResourceDefinitions, with the versions that the reverted objects have.",
-	revert.AddressTaken:      "Create the Services whose addresses are taken again, without those addresses.",
 	revert.LoadBalancerGone:  "Check the external addresses of the Services with load balancers, and update DNS.",
 }
 
@@ -109,7 +108,7 @@ func (j *planJob) nameMissing(plan *revert.Plan) {
 }
 
 // warnKubernetes prints what the preview has found out about Kubernetes objects.
-func (j *revertJob) warnKubernetes(plan *revert.Plan) {
+func (j *planJob) warnKubernetes(plan *revert.Plan) {
 	if plan.MayBeTerminating && plan.Writes() > 0 {
 		session.Warn(j.CLI, "the namespace is encrypted or unreadable. Check that it is not terminating: kubectl get namespace "+j.Namespace)
 	}

@@ -25,36 +25,26 @@ func allSkipped(reason Reason, keys string) reasons {
 
 func TestNamespace_leavesControlledObjects(t *testing.T) {
 	withShop(t, func(f *fixture) {
-		others := func() {
-			changed := fields{"at": f.revision()}
-			f.object("services/specs/shop/manual", "Service", "manual", nil, nil)
-			f.object("services/endpoints/shop/manual", "Endpoints", "manual-endpoints", nil, changed)
-			f.object("leases/shop/leader", "Lease", "leader", nil, changed)
-			f.encrypted("controllerrevisions/shop/db-1")
-		}
 		f.deployWeb("web-1")
 		f.object("example.com/widgets/shop/a", "Widget", "widget", nil, nil)
 		f.object("secrets/shop/generated", "Secret", "generated", ownedBy("widget"), nil)
-		others()
+		f.object("services/specs/shop/manual", "Service", "manual", nil, nil)
+		f.object("services/endpoints/shop/manual", "Endpoints", "manual-endpoints", nil, nil)
+		f.object("leases/shop/leader", "Lease", "leader", nil, nil)
+		f.encrypted("controllerrevisions/shop/db-1")
 		target := f.revision()
 
+		const controlled = `replicasets/shop/web-1 services/endpoints/shop/web endpointslices/shop/web-x7k2p
+			leases/shop/leader controllerrevisions/shop/db-1`
+		const others = "secrets/shop/generated services/endpoints/shop/manual"
 		f.deployWeb("web-2")
-		f.set(registry + "replicasets/shop/web-1 " + registry + "secrets/shop/generated")
-		others()
+		f.delete(controlled + " " + others)
 
-		p := f.expectWrites(target, shop, "secrets/shop/generated services/endpoints/shop/manual deployments/shop/web")
-		f.expectSkipped(allSkipped(Controlled, `replicasets/shop/web-1 replicasets/shop/web-2 services/endpoints/shop/web
-			endpointslices/shop/web-x7k2p leases/shop/leader controllerrevisions/shop/db-1`))
+		p := f.expectWrites(target, shop, others)
+		f.expectSkipped(allSkipped(Controlled, controlled))
 		f.expectWarnings(p, nil)
 		if p.Failed() != 0 {
 			f.t.Errorf("%d keys count as failed", p.Failed())
-		}
-
-		p, _, err := f.planObjects(target, Options{})
-		f.check(err)
-		f.expectSkipped(reasons{})
-		if got := p.Warnings[HasController]; got.Count != 5 { // all but the missing ReplicaSet
-			f.t.Errorf("without a namespace, the plan warns of %s", got.Keys)
 		}
 	})
 }
@@ -85,32 +75,14 @@ func TestRevert_warnsOfReturningOwnersAndRuns(t *testing.T) {
 		f.object("cronjobs/shop/nightly", "CronJob", "nightly", nil, nil)
 		target := f.revision()
 
-		for key := range strings.FieldsSeq("configmaps/shop/parent configmaps/shop/child cronjobs/shop/paused deployments/shop/web example.com/widgets/shop/alone") {
-			f.set(registry + key)
-		}
-		f.object("cronjobs/shop/nightly", "CronJob", "nightly", nil, fields{"ran": true})
+		f.delete("configmaps/shop/parent configmaps/shop/child cronjobs/shop/paused cronjobs/shop/nightly deployments/shop/web example.com/widgets/shop/alone")
 
 		p, _, err := f.planObjects(target, shop)
 		f.check(err)
 		f.expectWarnings(p, map[Concern]string{
-			OwnerReturns: "configmaps/shop/parent cronjobs/shop/paused deployments/shop/web", MayRepeat: "cronjobs/shop/nightly",
-			DefinitionMissing: "example.com/widgets/shop/alone",
+			OwnerReturns: "configmaps/shop/parent cronjobs/shop/nightly cronjobs/shop/paused deployments/shop/web", MayRepeat: "cronjobs/shop/nightly",
+			DefinitionMissing: "example.com/widgets/shop/alone", HasOperator: "example.com/widgets/shop/alone",
 		})
-	})
-}
-
-func TestNamespace_leavesOrphansToTheirReturningOwner(t *testing.T) {
-	withShop(t, func(f *fixture) {
-		f.object("deployments/shop/web", "Deployment", "web", nil, nil)
-		f.object("deployments/shop/api", "Deployment", "api", nil, nil)
-		target := f.revision()
-
-		f.set(registry + "deployments/shop/web")
-		f.object("replicasets/shop/web-6c7585", "ReplicaSet", "orphan", nil, nil)
-		f.object("replicasets/shop/api-canary", "ReplicaSet", "manual", nil, nil)
-
-		f.expectWrites(target, shop, "deployments/shop/web replicasets/shop/api-canary")
-		f.expectSkipped(reasons{"replicasets/shop/web-6c7585": Controlled})
 	})
 }
 
@@ -122,8 +94,8 @@ func TestNamespace_withoutItsClusterScopedOwner(t *testing.T) {
 
 		f.arrange("namespace -config -secret -global")
 		p := f.expectWrites(target, shop, "secrets/shop/a")
-		f.expectSkipped(allSkipped(OwnerMissing, "namespaces/shop configmaps/shop/a"))
-		if p.Failed() != 2 || !p.MissingOwners[owner] {
+		f.expectSkipped(allSkipped(OwnerMissing, "configmaps/shop/a"))
+		if p.Failed() != 1 || !p.MissingOwners[owner] {
 			f.t.Errorf("%d keys have failed, for the owners %v", p.Failed(), p.MissingOwners)
 		}
 
@@ -147,7 +119,7 @@ func TestNamespace_ephemeralClaimsAreNotMissed(t *testing.T) {
 		target := f.revision()
 		create("new")
 
-		f.expectWrites(target, Options{Namespace: "shop", OnlyDeleted: true}, "")
+		f.expectWrites(target, shop, "")
 		f.expectSkipped(reasons{})
 	})
 }
