@@ -12,7 +12,6 @@ import (
 // An outcome has what the checks compare the shop with after a revert.
 type outcome struct {
 	*shop
-	onlyDeleted     bool
 	target, before  state
 	neighborBefore  state
 	preview, result *report
@@ -29,13 +28,13 @@ func (o *outcome) check(when string, previous state, stopped func(workload id) i
 	}
 }
 
-// checkReport requires an exit code that matches the skipped keys, and no write outside the namespace.
+// checkReport requires an exit code that matches the skipped keys, and only creations in the namespace.
 func (o *outcome) checkReport() {
 	if want := o.result.expectedExitCode(); o.result.exitCode != want {
 		o.t.Errorf("report: the exit code is %d, want %d", o.result.exitCode, want)
 	}
 	for _, line := range o.result.listed {
-		if _, key, _ := strings.Cut(line, " "); namespaceOf(key) != o.namespace {
+		if verb, key, _ := strings.Cut(line, " "); verb != "create" || namespaceOf(key) != o.namespace {
 			o.t.Errorf("others: the revert has listed %s", line)
 		}
 	}
@@ -63,15 +62,29 @@ func (o *outcome) checkAdvice() {
 // The reason controlled does not count, because no controller restores such an object.
 func (o *outcome) excused(i id) bool {
 	reason := o.result.skipped[i.key(o.namespace)]
-	return reason != "" && !strings.HasPrefix(reason, "controlled")
+	return reason != "" && reason != "controlled"
 }
 
-// checkDeclared requires that what people declared equals the target, or is unchanged and was reported as skipped.
+// lostHiddenOwner reports whether Kubernetes must delete an encrypted object again, because its owner is not back.
+// The revert cannot know that, and only warns.
+func (o *outcome) lostHiddenOwner(i id) bool {
+	if !o.preview.warns("unknown_owners", i.key(o.namespace)) {
+		return false
+	}
+
+	m := o.target[i].Metadata
+	owner := m.Annotations["kubernetes.io/service-account.uid"]
+	if len(m.OwnerReferences) > 0 {
+		owner = m.OwnerReferences[0].UID
+	}
+	return owner != "" && !o.now.uids()[owner]
+}
+
+// checkDeclared requires that what people declared is unchanged if it existed, and otherwise equals the target or was reported.
 func (o *outcome) checkDeclared() (f faults) {
 	for _, i := range slices.Sorted(maps.Keys(o.declared)) {
 		want := o.target[i]
-		kept := o.onlyDeleted && o.before[i] != nil
-		if kept || o.excused(i) {
+		if o.before[i] != nil || o.excused(i) || o.lostHiddenOwner(i) {
 			want = o.before[i]
 		}
 		if got := o.now[i].declaration(); got != want.declaration() {

@@ -12,11 +12,11 @@ import (
 func TestHazards(t *testing.T) {
 	for _, store := range stores {
 		t.Run(store, func(t *testing.T) {
-			p := startPlane(t, store)
+			p := startPlane(t, store, false)
 			t.Run("volumeBeforeClaim", func(t *testing.T) { testVolumeBeforeClaim(p.newShop(t, "volume", 1)) })
 			p.playTogether([]story{
-				{name: "deletedDeployment", happen: (*shop).deleteDeployment, onlyDeleted: true},
-				{name: "ownClaims", prepare: (*shop).ageStatefulSet, happen: (*shop).deleteNamespace, onlyDeleted: true, delay: 50 * time.Millisecond},
+				{name: "deletedDeployment", happen: (*shop).deleteDeployment},
+				{name: "ownClaims", prepare: (*shop).ageStatefulSet, happen: (*shop).deleteNamespace, delay: 50 * time.Millisecond},
 				{name: "orphans", happen: (*shop).orphanNewPods},
 			})
 			t.Run("removedVersion", func(t *testing.T) { testRemovedVersion(p.in(t)) })
@@ -33,7 +33,7 @@ func (c *cluster) expectSkipped(args, key, reason string) {
 	}
 }
 
-// testVolumeBeforeClaim reverts a retained volume to the policy Delete: first without its claim, and then with it.
+// testVolumeBeforeClaim brings back a volume with the policy Delete: first without its claim, and then with it.
 func testVolumeBeforeClaim(s *shop) {
 	const claim = claims + "/data"
 	s.createNamespace(s.namespace)
@@ -46,26 +46,18 @@ func testVolumeBeforeClaim(s *shop) {
 	s.settle()
 	s.delete(claim, "Background")
 	s.settle()
+	s.do("DELETE", core+"/"+volume, "")
+	s.awaitGone(core + "/" + volume)
 
-	expectVolume := func(want string) {
-		s.t.Helper()
-		undone := s.trySettle()
-		v := s.now[id(volume)]
-		if v == nil {
-			s.t.Fatal("Kubernetes has deleted the volume")
-		}
-		if got := v.Status.Phase + " " + v.Spec.PersistentVolumeReclaimPolicy; got != want || len(undone) > 0 {
-			s.t.Fatalf("the volume is %s, want %s; %v", got, want, undone)
-		}
-	}
 	revertVolumes := target + " --prefix /registry/persistentvolumes/"
 	s.expectSkipped(revertVolumes, "/registry/"+volume, "volume_without_claim")
-	expectVolume("Released Retain")
-
-	s.run("revert --yes " + target + " --kube-namespace " + s.namespace + " --prefix /registry/")
-	expectVolume("Bound Retain")
+	s.run("revert --yes " + target + s.namespaceFlags())
 	s.run("revert --yes " + revertVolumes)
-	expectVolume("Bound Delete")
+
+	undone := s.trySettle()
+	if v := s.now[id(volume)]; v == nil || v.Status.Phase != "Bound" || len(undone) > 0 {
+		s.t.Errorf("the volume is not bound: %s; %v", v.declaration(), undone)
+	}
 }
 
 // deleteDeployment deletes an owner, which the garbage collector remembers.

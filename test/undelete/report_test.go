@@ -73,7 +73,7 @@ func (r *report) warns(warning, key string) bool {
 }
 
 // harmless has the reasons for which a skipped key leaves the exit code at 0.
-var harmless = []string{"controlled", "controlled_pod", "leased", "lease_expired", "owner_recreated", "owner_skipped", "namespace_in_use"}
+var harmless = []string{"controlled", "leased", "lease_expired", "owner_skipped"}
 
 // expectedExitCode returns the exit code that the reasons imply.
 func (r *report) expectedExitCode() int {

@@ -28,24 +28,37 @@ var networkDelays = [4]time.Duration{10 * time.Millisecond, 0, 50 * time.Millise
 // TestSeeds reverts a namespace after random changes, under all default controllers.
 func TestSeeds(t *testing.T) {
 	for _, store := range stores {
-		var stories []story
+		var seeds []uint64
 		for n := range uint64(*seedCounts[store]) {
-			stories = append(stories, randomStory(*firstSeed+n))
+			seeds = append(seeds, *firstSeed+n)
 		}
-		if len(stories) == 0 {
-			continue
-		}
-		if *replaySeed != 0 {
-			stories = []story{randomStory(*replaySeed)}
+		if len(seeds) > 0 && *replaySeed != 0 {
+			seeds = []uint64{*replaySeed}
 		}
 
-		t.Run(store, func(t *testing.T) {
-			p := startPlane(t, store)
-			for group := range slices.Chunk(stories, *seedsAtOnce) {
-				p.playTogether(group)
-			}
-		})
+		playSeeds(t, store+"/plain", store, seeds, false)
+		playSeeds(t, store+"/encrypted", store, seeds, true)
 	}
+}
+
+// playSeeds plays the even seeds with encrypted Secrets, or the odd ones without.
+func playSeeds(t *testing.T, name, store string, seeds []uint64, encryptSecrets bool) {
+	var stories []story
+	for _, seed := range seeds {
+		if (seed%2 == 0) == encryptSecrets {
+			stories = append(stories, randomStory(seed))
+		}
+	}
+	if len(stories) == 0 {
+		return
+	}
+
+	t.Run(name, func(t *testing.T) {
+		p := startPlane(t, store, encryptSecrets)
+		for group := range slices.Chunk(stories, *seedsAtOnce) {
+			p.playTogether(group)
+		}
+	})
 }
 
 // A story describes the changes of a shop, and how its operator reverts them.
@@ -55,26 +68,24 @@ type story struct {
 	prepare func(*shop) // before the target; may be nil
 	happen  func(*shop)
 
-	onlyDeleted, toSnapshot bool
-	delay                   time.Duration // of the network
+	toSnapshot bool
+	delay      time.Duration // of the network
 }
 
 func randomStory(seed uint64) story {
-	onlyDeleted := seed%2 == 0
 	happen := func(s *shop) {
 		for range 2 + s.random.IntN(4) {
 			s.change()
 		}
 
-		switch {
-		case s.random.IntN(4) == 0:
+		if s.random.IntN(4) == 0 {
 			s.deleteNamespace()
-		case onlyDeleted: // which would often have nothing to do
-			pick(s, s.deleteWorkload, s.deleteObject)()
-			s.settle()
+			return
 		}
+		pick(s, s.deleteWorkload, s.deleteObject)() // otherwise, the revert would often have nothing to do
+		s.settle()
 	}
-	return story{name: fmt.Sprint(seed), seed: seed, happen: happen, onlyDeleted: onlyDeleted, toSnapshot: seed%3 == 0, delay: networkDelays[seed/2%4]}
+	return story{name: fmt.Sprint(seed), seed: seed, happen: happen, toSnapshot: seed%3 == 0, delay: networkDelays[seed/2%4]}
 }
 
 // playTogether plays stories at the same time. A restart of the controller manager hides faults, so it happens only
@@ -122,11 +133,8 @@ func (s *shop) play(story story, restartControllers func()) {
 	if story.prepare != nil {
 		story.prepare(s)
 	}
-	o := &outcome{shop: s, onlyDeleted: story.onlyDeleted, target: s.now}
-	args := s.saveTarget(story.toSnapshot) + " --kube-namespace " + s.namespace + " --prefix /registry/"
-	if story.onlyDeleted {
-		args = "--only-deleted " + args
-	}
+	o := &outcome{shop: s, target: s.now}
+	args := s.saveTarget(story.toSnapshot) + s.namespaceFlags()
 
 	s.changeNeighbor()
 	story.happen(s)
@@ -152,6 +160,11 @@ func (s *shop) saveTarget(toSnapshot bool) string {
 		return "--to-snapshot " + s.namespace + ".db"
 	}
 	return fmt.Sprint("--to-rev ", s.revision())
+}
+
+// namespaceFlags returns the flags that bring back what was deleted in the shop.
+func (s *shop) namespaceFlags() string {
+	return " --only-deleted --kube-namespace " + s.namespace + " --prefix /registry/"
 }
 
 // operate reverts as an operator who follows the preview: it restarts the controller manager only on advice.

@@ -31,9 +31,13 @@ type plane struct {
 	written map[string]time.Time // the last write in each namespace
 }
 
-func startPlane(t *testing.T, store string) *plane {
+func startPlane(t *testing.T, store string, encryptSecrets bool) *plane {
 	p := &plane{cluster: startStore(t, store), written: map[string]time.Time{}}
-	p.startAPIServer()
+	var flags []string
+	if encryptSecrets {
+		flags = append(flags, p.encryption("secrets", "test"))
+	}
+	p.startAPIServer(flags...)
 	p.defineWidgets()
 	p.nodes = startNodes(p.cluster)
 	p.restartControllers()

@@ -94,8 +94,9 @@ type object struct {
 		Template struct{ Spec podSpec }
 		Strategy struct{ RollingUpdate struct{ MaxUnavailable int } }
 
-		Selector struct{ App string }
-		Ports    []struct{ TargetPort int }
+		ClusterIP string
+		Selector  struct{ App string }
+		Ports     []struct{ TargetPort int }
 
 		VolumeName, StorageClassName, PersistentVolumeReclaimPolicy string
 		ClaimRef                                                    struct{ Namespace, UID string }

@@ -147,11 +147,8 @@ func (c *cluster) revertRecreated() {
 	c.awaitPods("shop", deployments)
 	want := uids(c.objects("shop"))
 
-	out, err := c.conclave("revert --prefix /registry/ --kube-namespace shop --to-snapshot yesterday.db --limit 0 --yes")
-	if err == nil {
-		c.t.Error("the revert has succeeded although it skipped a Deployment")
-	}
-	c.expect(out, "/registry/deployments/shop/web-00 (created again, with another UID)")
+	c.run(undelete)
+	c.expectSkipped("--prefix /registry/deployments/shop/ --to-snapshot yesterday.db", "/registry/deployments/shop/web-00", "live_object")
 	c.awaitCollector()
 	c.awaitPods("shop", deployments)
 	c.expectUIDs(want)
