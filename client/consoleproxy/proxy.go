@@ -35,8 +35,9 @@ const (
 	sessionParameter = "session"
 )
 
-// The gRPC codes of the proxy's own errors. The page does not offer a login for either.
+// The gRPC codes of the proxy's own errors. The page does not offer a login for them.
 const (
+	codeInvalidArgument    = 3
 	codeFailedPrecondition = 9
 	codeUnavailable        = 14
 )
@@ -50,6 +51,8 @@ type Options struct {
 	// Context and Flags tell the page how to reach the same cluster from a shell. Flags are quoted for
 	// a shell, and contain no secret. If they select no cluster, Start adds the endpoints.
 	Context, Flags string
+	// Notef reports the start and the outcome of a revert. It may be nil, and must be safe for concurrent use.
+	Notef func(format string, args ...any)
 }
 
 // Proxy is a running server.
@@ -57,6 +60,7 @@ type Proxy struct {
 	o       Options
 	host    string // address and port
 	members *failoverTransport
+	reverts *reverts
 	server  *http.Server
 	cancel  context.CancelFunc
 	served  chan struct{}
@@ -85,6 +89,7 @@ func Start(ctx context.Context, o Options) (*Proxy, error) {
 
 	p := &Proxy{o: o, host: l.Addr().String(), members: members, served: make(chan struct{}), token: rand.Text(), session: rand.Text()}
 	ctx, p.cancel = context.WithCancel(ctx) // also closes WebSockets, which the server does not track
+	p.reverts = newReverts(ctx, o)
 	p.server = &http.Server{
 		Handler: p.guard(p.routes()), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute,
 		BaseContext: func(net.Listener) context.Context { return ctx }, ErrorLog: log.New(io.Discard, "", 0),
@@ -101,11 +106,12 @@ func Start(ctx context.Context, o Options) (*Proxy, error) {
 // a program that only previews the link does not use it up.
 func (p *Proxy) Link() string { return "http://" + p.host + "/#" + p.token }
 
-// Close stops the server and closes all connections.
+// Close stops the server and closes all connections. If that interrupts a revert, the error says how to resume it.
 func (p *Proxy) Close() error {
 	p.cancel()
 	err := p.server.Close()
 	<-p.served
+	err = errors.Join(err, p.reverts.close())
 	p.members.transport.CloseIdleConnections()
 
 	p.mu.Lock()
@@ -119,6 +125,7 @@ func (p *Proxy) routes() http.Handler {
 	mux.Handle("GET /enter.js", file("static/enter.js"))
 	mux.HandleFunc("POST /session", p.signIn)
 	mux.Handle(web.Path, web.Handler())
+	p.addRevertRoutes(mux)
 	mux.Handle("/v3/", p.requireSession(&httputil.ReverseProxy{
 		Rewrite: stripBrowser, Transport: p.members, FlushInterval: -1, ErrorLog: log.New(io.Discard, "", 0),
 		ModifyResponse: func(r *http.Response) error {
@@ -174,8 +181,7 @@ func (p *Proxy) signIn(w http.ResponseWriter, r *http.Request) {
 	if auth := p.o.Cluster.Auth; auth != nil {
 		user = auth.Username
 	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(map[string]any{ // an error means that the browser is gone
+	writeJSON(w, http.StatusOK, map[string]any{
 		"session": p.session,
 		"proxy":   map[string]string{"context": p.o.Context, "flags": p.o.Flags, "user": user, "certificate_serial": serialOf(p.o.Cluster.TLS.Cert)},
 	})
@@ -231,9 +237,21 @@ func stripBrowser(r *httputil.ProxyRequest) {
 	}
 }
 
-// writeError responds with an error in the gateway's format.
+// gatewayError is an error in the gateway's format.
+type gatewayError struct {
+	Code    int    `json:"code"`
+	Message string `json:"message"`
+}
+
+func (e *gatewayError) Error() string { return e.Message }
+
 func writeError(w http.ResponseWriter, status, code int, message string) {
+	writeJSON(w, status, gatewayError{Code: code, Message: message})
+}
+
+func writeJSON(w http.ResponseWriter, status int, response any) {
 	w.Header().Set("Content-Type", "application/json")
+	w.Header()["Date"] = nil // the page would take it for a member's time
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(map[string]any{"code": code, "message": message}) // an error means that the client is gone
+	_ = json.NewEncoder(w).Encode(response) // an error means that the browser is gone
 }

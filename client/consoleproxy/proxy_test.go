@@ -41,10 +41,15 @@ func start(t *testing.T, auth *clientv3.AuthConfig, endpoints ...string) *Proxy 
 	return p
 }
 
-// post sends a request with headers, given as names and values.
+// post sends an empty request with headers, given as names and values.
 func post(t *testing.T, p *Proxy, path string, headers ...string) (int, string) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+p.host+path, strings.NewReader("{}"))
+	return send(t, p, path, "{}", headers...)
+}
+
+func send(t *testing.T, p *Proxy, path, body string, headers ...string) (int, string) {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+p.host+path, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,10 +4,11 @@ import {keyChanges} from './keychanges.js';
 import {eraseAll} from './keydelete.js';
 import {draftsOf, newKey} from './keydrafts.js';
 import {newKeyEditor} from './keyedit.js';
-import {pastNotice, revisionForm} from './keygroup.js';
 import {keyList} from './keylist.js';
 import {after, spell, unspell} from './keyname.js';
 import {openKey, panelHeader} from './keypanel.js';
+import {revertPanel} from './keyrevert.js';
+import {revisionForm} from './keyrevisions.js';
 import {keySearch, readableRanges} from './keysearch.js';
 import {keySizes} from './keysizes.js';
 import {rightsOf} from './rights.js';
@@ -87,7 +88,7 @@ export function open(main, params, session) {
   const actions = h('div', {class: 'row key-actions'});
   const messages = h('div', {'aria-live': 'polite'});
   const draftNotice = h('div', {class: 'key-drafts'});
-  const past = h('div');
+  const reverts = revertPanel(session);
   const listBox = h('div');
   const panel = h('section', {class: 'card key-panel', 'aria-label': 'Details', hidden: true});
   const newButton = button([icon('plus'), 'New key'], createKey, 'primary');
@@ -104,6 +105,7 @@ export function open(main, params, session) {
   function prefixTyped() {
     clearTimeout(typing);
     descend = false;
+    reverts.withdraw();
     typing = setTimeout(applyFilters, 250);
   }
 
@@ -249,6 +251,7 @@ export function open(main, params, session) {
   // browse shows the directory or the search that the address names.
   function browse() {
     list?.end();
+    reverts.withdraw();
     refused = false;
     hasKeys = Boolean(at.from); // until they are counted
     const base = baseOf(at.prefix, at.separator);
@@ -280,10 +283,18 @@ export function open(main, params, session) {
     }
     show(listBox, list.box);
     showActions();
+    showPast();
     mark();
   }
 
   const mayWriteAll = () => rights.may('WRITE', at.prefix || '\0', after(at.prefix));
+
+  // showPast offers to revert the prefix that is shown. A search shows only some of its keys.
+  function showPast() {
+    if (!rights) return;
+    const revertible = !at.find && mayWriteAll();
+    reverts.offer({prefix: at.prefix, revision: at.revision, revertible, current: link({revision: 0})});
+  }
 
   // showActions shows what the user may do here. Permissions arrive later than keys. A search has no delete button,
   // because deleting applies to the whole prefix and not only to the matches.
@@ -368,7 +379,7 @@ export function open(main, params, session) {
       h('label', null, 'Name contains', findInput),
       h('button', {type: 'submit'}, icon('search'), 'Find'),
     ),
-    past,
+    reverts.element,
     draftNotice,
     messages,
     h(
@@ -392,8 +403,7 @@ export function open(main, params, session) {
   rightsKnown.then(known => {
     if (ended) return;
     rights = known;
-    if (at.revision)
-      show(past, pastNotice(at.prefix, at.revision, mayWriteAll(), session.cluster, revision => link({revision})));
+    showPast();
     showActions();
     if (at.key) showKey(at.key, at.past);
     else if (at.report) showReport(at.report);
@@ -402,6 +412,7 @@ export function open(main, params, session) {
   return () => {
     ended = true;
     clearTimeout(typing);
+    reverts.end();
     list?.end();
     leavePanel();
   };

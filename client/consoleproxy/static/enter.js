@@ -1,5 +1,6 @@
 // Exchanges the token in the address for a session, and opens the console. api.js reads the session.
-const state = document.getElementById('state'), token = location.hash.slice(1);
+const state = document.getElementById('state');
+const token = location.hash.slice(1);
 state.textContent = 'Signing in...';
 history.replaceState(null, '', '/');
 addEventListener('hashchange', () => location.reload()); // another link was pasted into this tab

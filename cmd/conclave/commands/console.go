@@ -3,6 +3,7 @@ package commands
 import (
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"os/signal"
 	"syscall"
@@ -47,7 +48,10 @@ func runConsole(c *cli.Context) error {
 
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	proxy, err := consoleproxy.Start(ctx, consoleproxy.Options{Cluster: s.Options, Port: c.Int("port"), Context: s.Settings.Name, Flags: term.ShellJoin(s.ConnectionFlags(true))})
+	proxy, err := consoleproxy.Start(ctx, consoleproxy.Options{
+		Cluster: s.Options, Port: c.Int("port"), Context: s.Settings.Name, Flags: term.ShellJoin(s.ConnectionFlags(true)),
+		Notef: log.New(c.App.ErrWriter, "", 0).Printf,
+	})
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("--port %d is already in use: choose another port, or omit --port to select a free one", c.Int("port"))
 	}

@@ -67,7 +67,7 @@ func TestKeys_deletionUndone(t *testing.T) {
 		m.run("put", fmt.Sprintf("/app/%d", i), fmt.Sprint("value ", i))
 	}
 
-	p := sharedBrowser(t).open(t, m.url+"/console/#keys?prefix=/app/")
+	p := openConsole(t, m.consoleLink(), "keys?prefix=/app/")
 	p.click("button", "delete these keys")
 	p.awaitText("/app/4", "to confirm")
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
@@ -80,8 +80,7 @@ func TestKeys_deletionUndone(t *testing.T) {
 	p.click("link", "view or restore the deleted keys")
 	p.click("button", "revert to this revision")
 	p.awaitText("create 5, change 0 and delete 0 keys")
-	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
-	p.click("button", "^revert 5 keys")
+	p.confirmRevert("5 keys")
 	p.awaitText("reverted 5 keys")
 	if got := m.run("get", "/app/3", "--print-value-only"); got != "value 3" {
 		t.Errorf("after the undo, got %q", got)
@@ -92,7 +91,7 @@ func TestKeys_deletionUndone(t *testing.T) {
 // A revert to a time leaves alone the keys with leases and those that changed after the preview.
 func TestKeys_revertToTime(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].awaitReady().awaitRevisionTimes()
-	p := sharedBrowser(t).open(t, m.url+"/console/#keys?prefix=/app/")
+	p := openConsole(t, m.consoleLink(), "keys?prefix=/app/")
 	for _, key := range []string{"changed", "deleted", "raced", "same"} {
 		m.run("put", "/app/"+key, "old")
 	}
@@ -120,12 +119,11 @@ func TestKeys_revertToTime(t *testing.T) {
 	choose(target)
 	p.awaitText("viewing keys at revision 5, written at 20")
 	p.click("button", "revert to this revision")
-	p.awaitText("revision 5 of 20", "create 1, change 2 and delete 1 key", "delete /app/created", "because of leases: 1 key")
+	p.awaitText("revision 5 of 20", "create 1, change 2 and delete 1 key", "delete /app/created", "skipping 1 key (has or had a lease)")
 
 	m.run("put", "/app/raced", "newest")
-	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
-	p.click("button", "^revert 4 keys")
-	p.awaitText("reverted 3 keys", "changed after the preview: /app/raced", "revert to revision 10")
+	p.confirmRevert("4 keys")
+	p.awaitText("reverted 3 keys", "skip /app/raced (changed after the preview)", "undo the revert")
 	want := "/app/changed old /app/deleted old /app/leased new /app/raced newest /app/same old"
 	if got := strings.Join(strings.Fields(m.run("get", "--prefix", "/app/")), " "); got != want {
 		t.Errorf("after the revert: %s, want %s", got, want)
@@ -134,9 +132,8 @@ func TestKeys_revertToTime(t *testing.T) {
 	p.click("button", "revert to this revision")
 	p.awaitText("create 0, change 1 and delete 0 keys")
 	m.run("put", "/app/raced", "again")
-	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
-	p.click("button", "^revert 1 key")
-	if p.awaitText("reverted 0 keys"); strings.Contains(p.text(), "To undo") {
+	p.confirmRevert("1 key")
+	if p.awaitText("reverted 0 keys"); p.hasElement("button", "undo") {
 		t.Error("a revert that wrote nothing offers an undo")
 	}
 	p.assertNoErrors()

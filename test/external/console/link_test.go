@@ -14,6 +14,8 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
+const linkPattern = `(http://127\.0\.0\.1:\d+/#\w+)\n`
+
 // printedLink starts a command that serves the console, and returns the link that it prints.
 func printedLink(t *testing.T, config string, args ...string) string {
 	t.Helper()
@@ -24,7 +26,7 @@ func printedLink(t *testing.T, config string, args ...string) string {
 			t.Errorf("conclave %s: %v", strings.Join(args, " "), p.Err)
 		}
 	})
-	return awaitMatch(p, `(http://127\.0\.0\.1:\d+/#\w+)\n`)
+	return awaitMatch(p, linkPattern)
 }
 
 // withContexts returns a command line of conclave that saves its contexts in a directory.

@@ -82,6 +82,7 @@ func (d *dev) startConsole(ctx context.Context) (err error) {
 			TLS:       clientv3.SecureConfig{Cacert: d.dir.caPath(), Cert: d.dir.certPath(), Key: d.dir.keyPath()},
 		},
 		Context: d.context, Flags: d.flags(),
+		Notef: func(format string, args ...any) { d.out.line("console", format, args...) },
 	})
 	return err
 }
