@@ -17,14 +17,21 @@ const {session: proxySession, proxy: proxySettings = null} = await stored();
 // proxy is {context, flags, user, certificate_serial} behind `conclave console`, and null on a member.
 export const proxy = proxySettings;
 
-// signedIn tells whether there is a login; signOut forgets it.
+// signedIn tells whether there is a login.
 export const signedIn = () => token !== '';
-export function signOut() { token = ''; }
 
-// whenRefused sets what asks the user to sign in, and resolves to whether that was done; and what is told
-// that a right was missing.
-let ask = async () => false, asking = null, missing = () => {};
-export function whenRefused(signIn, denied) { [ask, missing] = [signIn, denied]; }
+const connection = new AbortController();
+
+// disconnect forgets the login, and ends all requests and streams. The page cannot send any afterwards.
+export function disconnect() {
+  token = '';
+  connection.abort();
+}
+
+let refused = () => {};
+
+// whenRefused sets what is called when a request is refused for want of a login or a permission.
+export function whenRefused(listener) { refused = listener; }
 
 // Refusal is an error response: code is gRPC's, message the server's text.
 export class Refusal extends Error {
@@ -33,24 +40,52 @@ export class Refusal extends Error {
     this.code = code;
     this.status = status;
   }
-  // denied: the user may not do that. again: sign in once more.
+  // denied: the user may not do that. unavailable: try later. again: sign in once more.
   get denied() { return this.code === 7; }
+  get unavailable() { return this.code === 14 || this.code === 4; } // Unavailable, DeadlineExceeded
   get again() { return this.code === 16 || /invalid auth token|auth store is old|user name is empty/.test(this.message); }
 }
 
-// call sends one request, such as call('kv/range', {key: encode('a')}). When the login has ended, the
-// user is asked to sign in, and the request, which nobody has looked at, is sent again, unless
-// options.prompt is false.
+// Over HTTP/1.1, a browser opens six connections to a host. One must stay free for alive.js, which would otherwise
+// take requests that wait for a quorum for a member that does not respond.
+const maxRequests = 5;
+const queued = new Set(); // the functions that start the waiting requests, the oldest first
+let running = 0;
+
+// takeTurn resolves when a request may be sent. The caller must call endTurn then.
+function takeTurn(signal) {
+  signal.throwIfAborted();
+  if (running < maxRequests) {
+    running++;
+    return Promise.resolve();
+  }
+
+  return new Promise((resolve, reject) => {
+    queued.add(resolve);
+    signal.addEventListener('abort', () => {
+      queued.delete(resolve);
+      reject(signal.reason);
+    });
+  });
+}
+
+function endTurn() {
+  const [next] = queued;
+  if (queued.delete(next)) next();
+  else running--;
+}
+
+// call sends one request, such as call('kv/range', {key: encode('a')}). It is never sent again.
 export async function call(path, body = {}, options = {}) {
+  const signal = AbortSignal.any([connection.signal, options.signal].filter(Boolean));
+  await takeTurn(signal);
   try {
-    return await send(path, body, options);
-  } catch (e) {
-    const aboutAnother = path === 'auth/authenticate' || path === 'auth/user/add' && e.code === 3; // the name that is empty is not the caller's
-    if (e.denied) missing();
-    if (!e.again || aboutAnother || options.prompt === false) throw e;
-    asking ??= ask(e).finally(() => { asking = null; });
-    if (!await asking) throw e;
-    return send(path, body, options);
+    return await send(path, body, {...options, signal});
+  } catch (error) {
+    if (error.denied || error.again) refused();
+    throw error;
+  } finally {
+    endTurn();
   }
 }
 
@@ -87,19 +122,13 @@ export function reachesMember() {
 
 // signIn gets a token for a name and a password.
 export async function signIn(name, password) {
-  const before = token;
-  token = '';
-  try {
-    token = (await call('auth/authenticate', {name, password})).token;
-  } catch (e) {
-    token = before;
-    throw e;
-  }
+  token = (await call('auth/authenticate', {name, password})).token;
 }
 
 // stream opens a WebSocket to a streaming call, such as stream('watch', {create_request: {...}}, onmessage,
 // onend). It returns {send, close}. onend gets the reason.
 export function stream(path, first, onmessage, onend = () => {}) {
+  connection.signal.throwIfAborted();
   const url = new URL('/v3/' + path, location.href);
   url.protocol = url.protocol.replace('http', 'ws');
   if (proxy) url.searchParams.set('session', proxySession);
@@ -112,8 +141,16 @@ export function stream(path, first, onmessage, onend = () => {}) {
     if (m.error) end(m.error.message || 'the stream was closed');
     else onmessage(m.result ?? m);
   };
-  socket.onclose = e => end(e.reason || 'the connection was closed');
-  return {send: m => socket.send(JSON.stringify(m)), close: () => { ended = true; socket.close(); }};
+  const close = () => {
+    ended = true;
+    socket.close();
+  };
+  connection.signal.addEventListener('abort', close);
+  socket.onclose = e => {
+    connection.signal.removeEventListener('abort', close);
+    end(e.reason || 'the connection was closed');
+  };
+  return {send: m => socket.send(JSON.stringify(m)), close};
 }
 
 const utf8 = new TextEncoder(), strict = new TextDecoder('utf-8', {fatal: true, ignoreBOM: true});
@@ -134,23 +171,4 @@ export function decode(text) {
 // textOf is bytes as a text, null where they are none.
 export function textOf(b) {
   try { return strict.decode(b); } catch { return null; }
-}
-
-// printable is a key as people read it: non-printable bytes are in the form \x00.
-export function printable(b) {
-  const text = textOf(b);
-  if (text !== null && !/[\p{C}\u2028\u2029]/u.test(text)) return text;
-  return Array.from(b, c => c >= 0x20 && c < 0x7f ? String.fromCharCode(c) : '\\x' + c.toString(16).padStart(2, '0')).join('');
-}
-
-// after is the end of the range of all keys with a prefix; an empty prefix is all keys.
-export function after(prefix) {
-  for (let i = prefix.length - 1; i >= 0; i--) {
-    if (prefix[i] < 0xff) {
-      const end = prefix.slice(0, i + 1);
-      end[i]++;
-      return end;
-    }
-  }
-  return new Uint8Array([0]);
 }

@@ -1,11 +1,12 @@
 // The frame: who is signed in, the menu, and the view that the address names.
-import {call, signOut} from './api.js';
-import {connectionFlags, learn, onSilence, watchMember} from './alive.js';
+import {call, signedIn, whenRefused} from './api.js';
+import {connectionFlags, learn, watchMember} from './alive.js';
 import {conditionsOf, warningBadge} from './conditions.js';
 import {icon} from './icons.js';
+import {refresh} from './refresh.js';
 import {allowedActions, may, noGrants} from './rights.js';
-import {askAgain, askWho, userMenu, whoAmI} from './signin.js';
-import {badge, cancelDialogs, h, healthKind, notice, reveal, setConnectionFlags, show, statusIcon} from './ui.js';
+import {askWho, endSession, takeEndedSession, userMenu, whoAmI} from './signin.js';
+import {badge, cancelDialogs, h, healthKind, notice, patch, reveal, setConnectionFlags, show, statusIcon} from './ui.js';
 import {viewIcons, views} from './views.js';
 
 const main = h('main', {id: 'main', tabindex: -1}), menu = h('nav', {'aria-label': 'Console'}), who = h('div');
@@ -20,17 +21,17 @@ const session = {
   },
   failed(error) {
     if (error.name === 'AbortError') return;
-    const previous = told.textContent;
     show(told, notice('bad', error.message));
-    if (told.textContent !== previous) reveal(told); // a failing poll must not keep the user from scrolling
+    reveal(told);
   },
   canOpen(href) {
     const [id] = href.slice(1).split('?');
-    return !identifying && offeredViews().some(v => v.id === id);
+    return entered && offeredViews().some(v => v.id === id);
   },
   showHealth,
 };
 let leave = () => {};
+let entered = false; // from then on, the page belongs to one user until endSession loads it again
 
 const place = () => {
   const [id, params] = location.hash.slice(1).split(/\?(.*)/s);
@@ -64,29 +65,34 @@ function navigate() {
   if (!main.contains(document.activeElement)) main.focus();
 }
 
-const healthInterval = 5000; // milliseconds
-let healthTime = 0;
-
 // showHealth shows the verdict of conclave status and the number of warnings beside every view.
 function showHealth(status) {
   const {health: word = 'unknown', headline = 'Cannot get the status of the cluster'} = status ?? {};
-  healthTime = performance.now();
-  health.hidden = session.auth && !session.user;
+  health.hidden = false;
   health.title = headline;
 
   const kind = healthKind(word);
   const warnings = status && warningBadge(conditionsOf(status));
-  const badges = h('span', null, badge(kind, statusIcon(kind), 'Cluster ' + word), warnings);
-  if (!badges.isEqualNode(health.firstChild)) show(health, badges); // a replacement could swallow a click
+  patch(health, h('span', null, badge(kind, statusIcon(kind), 'Cluster ' + word), warnings));
 }
 
-// pollHealth keeps the verdict current while somebody looks, unless the front page does.
-async function pollHealth() {
-  if (!document.hidden && !health.hidden && performance.now() - healthTime > healthInterval) {
-    const options = {prompt: false, signal: AbortSignal.timeout(healthInterval)};
-    showHealth((await call('conclave/overview/show', {}, options).catch(() => ({}))).status);
-  }
-  setTimeout(pollHealth, 1000);
+// watchCluster keeps the health badge, and what the session knows about the cluster, current. It resolves after the
+// first attempt, which may take a second if a member does not respond.
+function watchCluster() {
+  return new Promise(resolve => refresh({
+    interval: 5000,
+    load: signal => call('conclave/overview/show', {}, {signal}),
+    draw(overview) {
+      learn(session, overview);
+      showHealth(overview.status);
+      patch(clusterLabel, h('span', {title: 'Cluster'}, icon('database'), h('b', null, session.cluster)));
+      resolve();
+    },
+    stale() {
+      showHealth();
+      resolve();
+    },
+  }));
 }
 
 let identifying = false, outageShown = false, outageTimer;
@@ -94,7 +100,7 @@ let identifying = false, outageShown = false, outageTimer;
 // showOutage opens the front page if the cluster has no quorum, and resolves to whether it is open.
 // Identifying the user requires a quorum, but the status does not.
 async function showOutage() {
-  const overview = !outageShown && await call('conclave/overview/show', {}, {prompt: false}).catch(error => {
+  const overview = !outageShown && await call('conclave/overview/show', {}).catch(error => {
     if (error.again) clearInterval(outageTimer); // the user has to sign in first
   });
   if (identifying && !outageShown && overview?.status?.health === 'unavailable') {
@@ -113,9 +119,9 @@ async function identify() {
   try {
     for (;;) {
       try {
-        return await whoAmI(session);
+        return await whoAmI();
       } catch (e) {
-        if (e.code !== 14 && e.code !== 4 || !await showOutage()) throw e; // Unavailable, DeadlineExceeded
+        if (!e.unavailable || !await showOutage()) throw e;
         await new Promise(resolve => setTimeout(resolve, 1000));
       }
     }
@@ -125,23 +131,32 @@ async function identify() {
   }
 }
 
-// enter identifies the user, asks them to sign in if necessary, and opens the view.
+const previous = takeEndedSession();
+
+// identifyOrAsk learns who the user is, and asks for a sign-in if the browser is nobody, or the previous session wanted one.
+async function identifyOrAsk() {
+  const identity = await identify();
+  const wantsSignIn = identity.auth && (!identity.user || previous.prompt);
+  if (!wantsSignIn) return identity;
+
+  const unknownName = identity.named && `Your certificate is for ${identity.named}, which is not a user of this cluster.`;
+  return await askWho(unknownName || previous.prompt) ? whoAmI() : identity;
+}
+
+// enter identifies the user, and opens the view.
 async function enter() {
   try {
-    await identify();
-    if (session.auth && !session.user && await askWho(session.named && `Your certificate is for ${session.named}, which is not a user of this cluster.`)) await whoAmI(session);
+    Object.assign(session, await identifyOrAsk());
   } catch (e) { // then nothing is known, not even whether authentication is on
     return outside('Console unavailable', 'Cannot determine who you are: ' + e.message, 'Try again');
   }
-  tell();
-  if (session.auth && !session.user) return outside();
-  session.known = know(); // it may take a second, when a member does not answer
-  open();
-}
-
-// tell says who is signed in.
-function tell() {
   show(who, userMenu(session, enter));
+  if (session.auth && !session.user) return outside();
+
+  entered = true;
+  if (previous.address && previous.user === session.user) history.replaceState(null, '', previous.address);
+  session.known = watchCluster();
+  open();
 }
 
 // outside is shown to nobody.
@@ -154,49 +169,41 @@ function outside(title = 'Not signed in', why = 'Sign in to view this cluster.',
   show(main, h('h1', null, title), h('p', null, why), h('button', {type: 'button', class: 'primary', onclick: enter}, go));
 }
 
-// back resumes after a new login, on the same page and, if the user is the same, with its content.
-async function back() {
-  const before = session.user;
-  await whoAmI(session).catch(session.failed);
-  tell();
-  if (session.user !== before) open();
-}
+const endExpiredSession = () => endSession(session, signedIn() ? 'Your session has expired. Sign in again to continue.' : '');
 
-// reconsider offers what the user may do by now, after a right was missing.
+// reconsider finds out why a request was refused. It ends the session if the user is no longer the same, and otherwise
+// withdraws what the user may no longer do.
 async function reconsider() {
-  if (!session.auth || !may(session, 'readAccess')) return; // nothing is offered that could go
+  let identity;
+  try {
+    identity = await whoAmI();
+  } catch (error) {
+    if (error.again) endExpiredSession();
+    return; // the next refusal tries again
+  }
+  if (identity.auth !== session.auth || identity.user !== session.user) return endExpiredSession();
 
   const before = allowedActions(session);
-  await whoAmI(session).catch(() => {});
+  session.grants = identity.grants;
   if (before.every(action => may(session, action))) return;
 
   open();
   show(told, notice('warn', 'Your permissions have changed.'));
 }
 
-// know learns whose console this is, and which others there are.
-async function know() {
-  try {
-    const overview = await call('conclave/overview/show');
-    learn(session, overview);
-    showHealth(overview.status);
-    show(clusterLabel, h('span', {title: 'Cluster'}, icon('database'), h('b', null, session.cluster)));
-  } catch (e) {
-    showHealth();
-    session.failed(e);
-  }
-}
+let reconsidering = null;
+
+whenRefused(() => {
+  if (!entered) return;
+  reconsidering ??= reconsider().finally(() => {
+    reconsidering = null;
+  });
+});
 
 show(document.body, h('a', {class: 'skip', href: '#main', onclick: e => { e.preventDefault(); main.focus(); }}, 'Skip to content'),
   h('header', {class: 'sidebar'}, h('div', {class: 'brand'}, 'conclave'), health, menu, h('div', {class: 'session'}, clusterLabel, who)),
   h('div', {class: 'content'}, lost, told, main));
-addEventListener('popstate', () => { if (!identifying && (!session.auth || session.user)) navigate(); });
-askAgain(back, () => { signOut(); session.user = ''; tell(); outside(); }, reconsider);
+addEventListener('popstate', () => entered ? navigate() : cancelDialogs());
 setConnectionFlags(line => connectionFlags(session, line));
 watchMember(lost, session);
-onSilence(() => {
-  showHealth();
-  healthTime = -Infinity; // ask again at once
-});
-pollHealth();
 enter();

@@ -1,18 +1,22 @@
 // The audit logs of all members: who requested what, and how that was decided. `conclave audit search` uses the same search.
-import {call} from './api.js';
+import {advance, idOf, isRunning, newSearch} from './auditsearch.js';
 import {describe} from './auditwords.js';
 import {now} from './clock.js';
 import {icon} from './icons.js';
 import {rangeOf, scopes, spanOf, words} from './ranges.js';
 import {unspell} from './keyname.js';
-import {badge, emptyState, h, multiline, notice, pageHeader, show, unbroken, visible, when} from './ui.js';
+import {refresh} from './refresh.js';
+import {badge, emptyState, h, multiline, notice, pageHeader, patch, show, unbroken, visible, when} from './ui.js';
 
 export const id = 'audit', title = 'Audit log';
 export const needs = 'readAccess';
 
-const page = 100, head = ['Time', 'Event', 'Client', 'Member'];
-// maxRequests bounds the pages that one search reads before the user has to continue it.
-const maxRequests = 25;
+const head = ['Time', 'Event', 'Client', 'Member'];
+
+// Both in milliseconds. A search waits up to 5 seconds for a member.
+const interval = 5000;
+const slowAfter = 8000;
+
 // What people look for: kinds of change, or else a part of the method's name.
 const methods = {
   '': 'all operations', 'put,delete': 'changes of keys', put: 'puts', delete: 'deletions', access: 'changes of access', 'KV/': 'all requests for keys',
@@ -52,17 +56,31 @@ function eventOf(r, {member, changes, uncertain}, members) {
     changesOf(r, changes), remarks.map(text => h('div', {class: 'hint'}, unbroken(text))), claims(r)];
 }
 
-function row(match, members) {
+// rowsOf shows a match, and its full record if it is expanded.
+function rowsOf(match, members, expanded, toggle) {
   const {record: line, member, time} = match;
-  let r;
-  try { r = parse(line); } catch { return h('tr', null, h('td', {colspan: head.length}, h('code', null, line))); }
-  const cells = [eventOf(r, match, members), r.remote && unbroken(r.remote.replace(/:\d+$/, '')), member];
-  const full = h('tr', {hidden: true}, h('td', {colspan: head.length}, h('pre', null, multiline(JSON.stringify(r, null, 2).split('\n').map(visible).join('\n')))));
-  const more = h('button', {type: 'button', class: 'quiet small', 'aria-expanded': 'false', 'aria-label': 'Show full record ' + r.seq + ' of ' + member, title: 'Show the full record', onclick: () => {
-    full.hidden = !full.hidden;
-    more.setAttribute('aria-expanded', String(!full.hidden));
-  }}, icon('chevron'), when(Date.parse(time ?? r.time) / 1000));
-  return [h('tr', null, h('td', null, more), cells.map((c, i) => h('td', {'data-head': head[i + 1]}, c))), full];
+  let record;
+  try {
+    record = parse(line);
+  } catch {
+    return h('tr', {'data-key': idOf(match)}, h('td', {colspan: head.length}, h('code', null, line)));
+  }
+
+  const cells = [eventOf(record, match, members), record.remote && unbroken(record.remote.replace(/:\d+$/, '')), member];
+  const button = h('button', {
+    type: 'button',
+    class: 'quiet small',
+    'aria-expanded': String(expanded),
+    'aria-label': `Show full record ${record.seq} of ${member}`,
+    title: 'Show the full record',
+    onclick: toggle,
+  }, icon('chevron'), when(Date.parse(time ?? record.time) / 1000));
+  const fullText = () => multiline(JSON.stringify(record, null, 2).split('\n').map(visible).join('\n'));
+
+  return [
+    h('tr', {'data-key': idOf(match)}, h('td', null, button), cells.map((cell, i) => h('td', {'data-head': head[i + 1]}, cell))),
+    expanded && h('tr', {'data-key': 'full ' + idOf(match)}, h('td', {colspan: head.length}, h('pre', null, fullText()))),
+  ];
 }
 
 const isAboutReads = gap => gap.reason === 'reads_not_logged';
@@ -77,16 +95,6 @@ function hints({about: name, key, scope}) {
   ].filter(Boolean).map(text => h('p', {class: 'hint'}, text));
 }
 
-// userHint points out a name that may be misspelled.
-async function userHint(name, signal) {
-  try {
-    const {users = []} = await call('auth/user/list', {}, {signal});
-    return users.includes(name) ? '' : `User "${name}" does not exist. Unless it was deleted, check the name.`;
-  } catch (e) {
-    return `Cannot check whether user "${name}" exists: ${e.message}`;
-  }
-}
-
 // summary says what a search has read so far, and what is missing.
 function summary({gaps = [], searched = [], next}, empty) {
   const logs = searched.map((log, i) => [i ? ', ' : '', h('b', null, log.member), ' (back to ', when(Date.parse(log.since) / 1000), ')']);
@@ -99,6 +107,10 @@ function summary({gaps = [], searched = [], next}, empty) {
   ];
 }
 
+// New records are not inserted: on a busy cluster, they would push away the one that is being read.
+const newerNotice = onclick => notice('info', 'There are newer records. ',
+  h('button', {type: 'button', class: 'quiet small', onclick}, 'Show newer records'));
+
 export function open(main, params, session) {
   const at = Object.fromEntries(params);
   if (!(at.method in methods)) at.method = Object.keys(methodOfKinds).find(kinds => methodOfKinds[kinds] === at.method);
@@ -107,59 +119,91 @@ export function open(main, params, session) {
   const subject = h('input', {type: 'search', value: at.about ?? '', placeholder: 'About anyone', 'aria-label': 'Affected user or role', autocomplete: 'off', spellcheck: 'false'});
   const method = choice('method', 'Operation', methods), decision = choice('decision', 'Result', decisions), time = choice('time', 'Time', times);
   const scope = choice('scope', 'Range', {'': scopes.below, key: scopes.key}), key = h('input', {type: 'search', class: 'key', value: at.key ?? '', placeholder: 'Any key', 'aria-label': 'Key', autocomplete: 'off', spellcheck: 'false'});
-  const rows = h('tbody'), told = h('div', {'aria-live': 'polite'}), older = h('button', {type: 'button', hidden: true, onclick: () => look(next)}, 'Search older records');
-  const sheet = h('div', {class: 'scroll stacked records', tabindex: 0, role: 'region', 'aria-label': 'Records', hidden: true},
-    h('table', null, h('thead', null, h('tr', null, head.map(t => h('th', {scope: 'col'}, t)))), rows));
-  let next, filters, asking = new AbortController(), typing;
+  const closed = new AbortController();
+  const told = h('div', {'aria-live': 'polite'});
+  const records = h('div');
+  const expanded = new Set();
+  let search;
+  let shown; // differs from search until a new search has its first response
+  let place;
+  let typing;
 
   const readFilters = () => ({
-    user: user.value, about: subject.value, decision: decision.value, limit: page,
+    user: user.value, about: subject.value, decision: decision.value,
     ...(method.value in methodOfKinds ? {kinds: method.value.split(',')} : {method: method.value}),
     ...(time.value && {since: String(Math.floor(now() / 1000) - Number(time.value))}),
     ...(key.value && rangeOf(scope.value || 'below', unspell(key.value))),
   });
 
-  // look starts a search, or continues it at a cursor.
-  const look = async cursor => {
-    asking.abort();
-    const {signal} = asking = new AbortController();
-    const place = {user: user.value, about: subject.value, method: method.value, decision: decision.value, time: time.value, key: key.value, scope: scope.value};
-    session.mark(Object.fromEntries(Object.entries(place).filter(([, v]) => v)));
-    older.disabled = true;
+  function startSearch() {
+    const fields = {user, about: subject, method, decision, time, key, scope};
+    place = Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, field.value]));
+    session.mark(Object.fromEntries(Object.entries(place).filter(([, value]) => value)));
+    search = newSearch(readFilters());
+  }
 
-    try {
-      if (!cursor) filters = readFilters();
-      for (let found = 0, requests = 0; found < page && requests < maxRequests; requests++) {
-        const r = await call('conclave/audit/search', {...filters, cursor}, {signal}), matches = r.matches ?? [];
-        await session.known; // the names of members
-        if (signal.aborted) return;
+  function searchAgain() {
+    if (closed.signal.aborted) return;
+    startSearch();
+    page.now();
+  }
 
-        if (!cursor) show(rows);
-        rows.append(...matches.flatMap(match => row(match, session.members)));
-        found += matches.length;
-        next = cursor = r.next;
+  function searchOlder() {
+    search = {...search, found: 0, requests: 0};
+    return page.now();
+  }
 
-        older.hidden = !next;
-        sheet.hidden = rows.childElementCount === 0;
-        show(told, summary(r, sheet.hidden), hints(place));
-        if (!next) break;
-      }
+  function toggle(id) {
+    if (!expanded.delete(id)) expanded.add(id);
+    drawRecords(shown);
+  }
 
-      const hint = sheet.hidden && filters.user && await userHint(filters.user, signal);
-      if (signal.aborted) return;
-      if (hint) told.append(h('p', {class: 'hint'}, hint));
-    } catch (e) {
-      if (e.name === 'AbortError') return;
-      older.hidden = sheet.hidden = true;
-      show(told, notice('bad', e.message));
-    }
-    older.disabled = false;
+  function drawRecords({matches, next}) {
+    const rows = matches.map(match => rowsOf(match, session.members, expanded.has(idOf(match)), () => toggle(idOf(match))));
+    patch(records,
+      matches.length > 0 && h('div', {class: 'scroll stacked records', tabindex: 0, role: 'region', 'aria-label': 'Records'},
+        h('table', null, h('thead', null, h('tr', null, head.map(text => h('th', {scope: 'col'}, text)))), h('tbody', null, rows))),
+      next && h('button', {type: 'button', onclick: searchOlder}, 'Search older records'));
+  }
+
+  function draw(result) {
+    search = result;
+    shown = result;
+    patch(told,
+      result.hasNewer && newerNotice(searchAgain),
+      summary(result, result.matches.length === 0),
+      hints(place),
+      result.userHint && h('p', {class: 'hint'}, result.userHint));
+    drawRecords(result);
+    if (isRunning(result)) queueMicrotask(page.now);
+  }
+
+  // stale withdraws the records of other filters.
+  function stale() {
+    if (search.filters === shown?.filters) return;
+    patch(told);
+    patch(records);
+  }
+
+  async function load(signal) {
+    await session.known; // the names of members
+    return advance(search, signal);
+  }
+
+  const onsubmit = event => {
+    event.preventDefault();
+    searchAgain();
   };
-
-  const form = h('form', {class: 'row filters', role: 'search', onsubmit: e => { e.preventDefault(); look(); }, oninput: () => { clearTimeout(typing); typing = setTimeout(() => look(), 250); }},
+  const oninput = () => {
+    clearTimeout(typing);
+    typing = setTimeout(searchAgain, 250);
+  };
+  const form = h('form', {class: 'row filters', role: 'search', onsubmit, oninput},
     user, subject, method, decision, time, h('div', {class: 'row key-filter'}, scope, key));
-  show(main, pageHeader(title, ['Who did what, newest first. Allowed reads are logged only with ', h('code', null, '--audit-level all'), '.']), form, told, sheet, older);
-  show(told, h('p', {class: 'empty', role: 'status'}, 'Loading.'));
-  look();
-  return () => { asking.abort(); clearTimeout(typing); };
+  const description = ['Who did what, newest first. Allowed reads are logged only with ', h('code', null, '--audit-level all'), '.'];
+
+  startSearch();
+  const page = refresh({signal: closed.signal, interval, slowAfter, load, draw, stale});
+  show(main, pageHeader(title, description), form, page.status, told, records);
+  return () => closed.abort();
 }

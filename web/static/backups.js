@@ -1,8 +1,9 @@
 // What can be restored from the backups, and how to test that.
 import {call} from './api.js';
 import {now} from './clock.js';
+import {refresh} from './refresh.js';
 import {may} from './rights.js';
-import {bytes, command, h, localCommand, notice, number, pageHeader, quote, show, tile, unbroken, when, withCode} from './ui.js';
+import {bytes, command, h, localCommand, notice, number, pageHeader, patch, quote, show, tile, unbroken, when, withCode} from './ui.js';
 
 export const id = 'backups', title = 'Backups';
 
@@ -74,6 +75,12 @@ function restoreTest({name, figures, raft: {backup}}) {
     secured && h('p', {class: 'hint'}, 'With the built-in CA, ', h('code', null, '--restore-cas keep'), ' also tests the cluster secret.'));
 }
 
+// silentMembers says which members the page knows nothing about. Each has its own backup settings.
+function silentMembers({members = []}) {
+  const names = members.filter(m => !m.raft).map(m => m.name || m.id);
+  return names.length > 0 && notice('warn', `This page is incomplete: it has no report from ${names.join(', ')}.`);
+}
+
 function draw({members = [], status: {details = []} = {}, findings = []}, session) {
   const answered = members.filter(m => m.raft).sort((a, b) => (a.name ?? '').localeCompare(b.name ?? '', 'en', {numeric: true}));
   const configured = answered.filter(m => m.raft.backup);
@@ -87,20 +94,17 @@ function draw({members = [], status: {details = []} = {}, findings = []}, sessio
 }
 
 export function open(main, params, session) {
-  const ended = new AbortController(), content = h('div', null, h('p', {class: 'empty', role: 'status'}, 'Loading.'));
-  let timer;
-  const load = async () => {
-    try {
-      const overview = await call('conclave/overview/show', {}, {signal: ended.signal});
+  const closed = new AbortController();
+  const content = h('div');
+  const page = refresh({
+    signal: closed.signal,
+    async load(signal) {
       await session.known; // the flags of commands
-      if (!content.contains(document.activeElement)) show(content, draw(overview, session));
-    } catch (e) {
-      if (e.name === 'AbortError') return;
-      show(content, notice('bad', e.message));
-    }
-    timer = setTimeout(load, 30000);
-  };
-  show(main, pageHeader(title, 'How much a restore would lose.'), content);
-  load();
-  return () => { ended.abort(); clearTimeout(timer); };
+      return call('conclave/overview/show', {}, {signal});
+    },
+    draw: overview => patch(content, silentMembers(overview), draw(overview, session)),
+  });
+
+  show(main, pageHeader(title, 'How much a restore would lose.'), page.status, content);
+  return () => closed.abort();
 }

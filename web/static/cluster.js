@@ -1,101 +1,77 @@
 // The front page: the cluster's health, its members, and its recent load.
-import {learn, onSilence} from './alive.js';
+import {learn} from './alive.js';
 import {call} from './api.js';
 import {chart} from './chart.js';
 import {conditionRow, conditionsOf, hasProblems, hasRow, warningBadge} from './conditions.js';
 import {memberCards} from './members.js';
+import {refresh} from './refresh.js';
 import {renewals} from './renewal.js';
-import {bytes, h, healthKind, number, pageHeader, sectionHeader, show, statusIcon, tile, withCode} from './ui.js';
+import {bytes, h, healthKind, number, pageHeader, patch, sectionHeader, show, statusIcon, tile, withCode} from './ui.js';
 
 export const id = 'cluster', title = 'Cluster';
 
-const pollInterval = 900, historyInterval = 5000, timeout = 4000; // milliseconds
+// Both in milliseconds.
+const interval = 900;
+const historyInterval = 5000;
 
 export function open(main, params, session) {
-  const header = h('div', null, pageHeader(title, 'Loading.'));
-  const health = h('div', {role: 'status'}), summary = h('div'), checks = h('div'), load = h('section', {'aria-label': 'Load'});
-  const members = h('div', {class: 'member-cards'});
-  const rows = h('ul', {class: 'conditions', 'aria-label': 'Conditions'});
-  const content = h('div', {hidden: true}, rows, summary, h('section', {'aria-label': 'Members'}, sectionHeader('Members'), members), load, checks);
-  show(main, header, health, content);
-
   const closed = new AbortController();
-  let timer, historyTime = -Infinity, lastPoint, last;
+  const header = h('div', null, pageHeader(title));
+  const health = h('div', {role: 'status'});
+  const content = h('div');
+  const renewingOf = renewals(session, closed.signal, () => page.now());
+  let last; // the latest overview, with the latest history
+  let historyTime = -Infinity;
 
-  const renewingOf = renewals(session, closed.signal, () => { if (!content.matches('.outdated')) renderMembers(last); });
-  const renderMembers = overview => {
-    const renewing = renewingOf(overview.status.members);
-    update(summary, [summaryTiles(overview.status, renewing)]);
-    update(members, memberCards(overview, renewing));
-  };
+  function load(signal) {
+    const wantsHistory = performance.now() - historyTime > historyInterval;
+    return call('conclave/overview/show', wantsHistory ? {history: true} : {}, {signal});
+  }
 
-  const render = overview => {
-    const {status, history, findings = []} = overview;
+  function draw(overview) {
+    if (overview.history) historyTime = performance.now();
+    last = {history: last?.history, ...overview};
+    learn(session, overview);
+    session.showHealth(overview.status);
+
     const name = session.cluster === session.id ? title : session.cluster;
-    update(header, [pageHeader(name, ['Cluster ID ', h('code', null, session.id)])]);
-    const conditions = conditionsOf(status);
+    const conditions = conditionsOf(overview.status);
     const remark = hasProblems(conditions) ? warningBadge(conditions) : 'No problems found.';
-    update(health, [healthBanner(status, remark)]);
-    update(rows, conditions.map(c => conditionRow(c, session)));
-    renderMembers(overview);
-    last = overview;
-    if (history) {
-      historyTime = performance.now();
-      const newest = history.points?.at(-1)?.time ?? '';
-      if (newest !== lastPoint) show(load, loadCharts(history));
-      lastPoint = newest;
-    }
-    const notes = [
-      ...session.members.flatMap(m => (m.raft?.troubles ?? []).map(trouble => m.name + ': ' + trouble)),
-      ...findings.filter(f => f.state === 'ok' && f.note).flatMap(f => f.note.split('\n').map(line => f.group + ': ' + line)),
-    ];
-    update(checks, notes.length > 0 ? [checkDetails(notes, checks.firstChild?.open)] : []);
-    content.hidden = false;
-    content.classList.remove('outdated');
-  };
+    patch(header, pageHeader(name, ['Cluster ID ', h('code', null, session.id)]));
+    patch(health, healthBanner(overview.status, remark));
+    patch(content, sections(last, conditions, renewingOf(overview.status.members), session));
+  }
 
-  // renderUnknown keeps the last values, but no verdict.
-  const renderUnknown = (message = 'The request got no response. The values below may be out of date.') => {
-    update(health, [healthBanner({headline: 'Unknown: cannot get the status of the cluster'}, withCode(message))]);
-    update(rows, []);
-    if (last) update(members, memberCards({...last, status: {members: last.status.members?.map(m => ({...m, state: 'unknown'}))}}, []));
+  // stale keeps the last values, but no verdict.
+  function stale() {
     session.showHealth();
-    content.classList.add('outdated');
-  };
-  onSilence(renderUnknown, closed.signal);
+    patch(health, healthBanner({headline: 'Unknown: cannot get the status of the cluster'}));
+    if (!last) return;
 
-  const poll = async () => {
-    try {
-      if (!document.hidden) {
-        const request = performance.now() - historyTime > historyInterval ? {history: true} : {};
-        const overview = await call('conclave/overview/show', request, {signal: AbortSignal.any([closed.signal, AbortSignal.timeout(timeout)])});
-        if (closed.signal.aborted) return;
-        learn(session, overview);
-        session.showHealth(overview.status);
-        render(overview);
-      }
-    } catch (error) {
-      if (closed.signal.aborted) return;
-      const unreachable = error.name === 'TimeoutError' || error.name === 'TypeError';
-      renderUnknown(unreachable ? undefined : error.message);
-    }
-    timer = setTimeout(poll, pollInterval);
-  };
-  poll();
-  return () => { closed.abort(); clearTimeout(timer); };
+    const members = last.status.members?.map(member => ({...member, state: 'unknown'}));
+    patch(content, sections({...last, status: {...last.status, members}}, [], [], session));
+  }
+
+  const page = refresh({signal: closed.signal, interval, load, draw, stale});
+  show(main, header, page.status, health, content);
+  return () => closed.abort();
 }
 
-// update replaces only the nodes that differ, so that a text selection survives the next poll.
-function update(parent, children) {
-  children.forEach((child, i) => {
-    const old = parent.childNodes[i];
-    if (!old) parent.append(child);
-    else if (old.isEqualNode(child)) return;
-    else if (old.matches?.('.command')) old.replaceWith(child); // its button copies the old text
-    else if (old.hasChildNodes() && old.cloneNode().isEqualNode(child.cloneNode())) update(old, [...child.childNodes]);
-    else old.replaceWith(child);
-  });
-  while (parent.childNodes.length > children.length) parent.lastChild.remove();
+function sections(overview, conditions, renewing, session) {
+  const {status, history, findings = []} = overview;
+  const notes = [
+    ...session.members.flatMap(m => (m.raft?.troubles ?? []).map(trouble => m.name + ': ' + trouble)),
+    ...findings.filter(f => f.state === 'ok' && f.note).flatMap(f => f.note.split('\n').map(line => f.group + ': ' + line)),
+  ];
+  const newestPoint = history?.points?.at(-1)?.time ?? ''; // the charts follow the pointer, so only a new point replaces them
+
+  return [
+    h('ul', {class: 'conditions', 'aria-label': 'Conditions'}, conditions.map(c => conditionRow(c, session))),
+    summaryTiles(status, renewing),
+    h('section', {'aria-label': 'Members'}, sectionHeader('Members'), h('div', {class: 'member-cards'}, memberCards(overview, renewing))),
+    history && h('section', {'aria-label': 'Load', 'data-keep': newestPoint}, loadCharts(history)),
+    notes.length > 0 && checkDetails(notes),
+  ];
 }
 
 function healthBanner({health, headline}, remark) {
@@ -143,7 +119,7 @@ function loadCharts({step_seconds: step, points = []}) {
   ];
 }
 
-function checkDetails(notes, expanded) {
-  return h('details', {class: 'checks', open: expanded},
+function checkDetails(notes) {
+  return h('details', {class: 'checks'},
     h('summary', null, 'Check details'), h('ul', null, notes.map(note => h('li', null, withCode(note)))));
 }

@@ -58,7 +58,7 @@ export function conditionRow(condition, session) {
   const link = linkFor(code);
   const offered = link && session.canOpen(link.href);
 
-  return h('li', {class: 'condition ' + kind, 'data-code': code},
+  return h('li', {class: 'condition ' + kind, 'data-code': code, 'data-key': code},
     badge(kind, statusIcon(kind), label),
     h('div', null,
       clients ? troubleView(message, clients) : h('p', {class: 'message'}, remedies.length > 0 ? unbroken(message) : withCode(message)),

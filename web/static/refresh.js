@@ -4,31 +4,36 @@ import {now} from './clock.js';
 import {h, notice, patch, withCode} from './ui.js';
 
 // All in milliseconds.
-const slowAfter = 4000; // a load that takes longer makes the page stale
-const abandonAfter = 30000; // and is given up after this
+const abandonAfter = 30000; // a load that takes longer is started again
 const retryInterval = 2000; // the longest pause after a failure
 const resumeGrace = 300; // for the first load after the tab was hidden, when the page is already out of date
 
+const waitingForResponse = 'Waiting for a response.';
 const noResponse = 'The request got no response.';
 const timeFormat = new Intl.DateTimeFormat('en', {dateStyle: 'medium', timeStyle: 'medium', hourCycle: 'h23'});
 
-// reasonOf explains a failed load. fetch reports any failure of the network as a TypeError.
-const reasonOf = error => ['TimeoutError', 'TypeError'].includes(error.name) ? noResponse : error.message;
+// reasonOf explains a failed load. A failure of the network is a TypeError, whose text depends on the browser.
+function reasonOf(error) {
+  const isNetworkError = error.name === 'TypeError' && /fetch|network|load failed/i.test(error.message);
+  return isNetworkError || error.name === 'TimeoutError' ? noResponse : error.message;
+}
 
 function staleNotice(loadedAt, reason) {
+  if (!loadedAt && reason === waitingForResponse) return notice('warn', 'Still loading. ', reason);
   if (!loadedAt) return notice('bad', h('span', null, h('b', null, 'Cannot load this page.'), ' ', withCode(reason)));
   return notice('warn', h('span', null, h('b', null, `Not updated since ${timeFormat.format(loadedAt)}.`), ' ', withCode(reason)));
 }
 
-// refresh loads and draws at once, and again after each pause, until the signal aborts. It sends nothing while the tab is hidden.
+// refresh loads and draws at once, and again after each pause, until the signal, if any, aborts. It sends nothing while the tab is hidden.
 //   load(signal)   resolves to the data. It passes the signal to its requests, and does not change the page.
 //   draw(data)     shows the data, with patch. It is never called with data that a later load has overtaken.
 //   stale(reason)  is optional. It is called when the page stops being current, to withdraw what must not be shown then.
 //   interval       is the pause in milliseconds.
+//   slowAfter      is how long a load may take until the page is stale.
 // It returns:
 //   status  an element that says "Loading.", nothing, or why the page is not current. Then its later siblings are dimmed.
 //   now()   loads at once, as after an action or a change of a filter. It resolves when the page shows the result or the failure.
-export function refresh({signal, load, draw, stale, interval = 3000}) {
+export function refresh({signal = new AbortController().signal, load, draw, stale, interval = 3000, slowAfter = 4000}) {
   const status = h('div', {class: 'freshness'}, h('p', {class: 'empty', role: 'status'}, 'Loading.'));
   const waiting = [];
   let attempt = new AbortController();
@@ -48,7 +53,7 @@ export function refresh({signal, load, draw, stale, interval = 3000}) {
   }
 
   function markSlow() {
-    if (!status.classList.contains('stale')) markStale('Waiting for a response.'); // an error says more
+    if (!status.classList.contains('stale')) markStale(waitingForResponse); // an error says more
   }
 
   function release() {

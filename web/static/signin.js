@@ -1,18 +1,52 @@
 // Identifies the user, by the browser's certificate or by name and password.
-import {call, signIn, signedIn, signOut, whenRefused} from './api.js';
+import {call, disconnect, Refusal, signIn, signedIn} from './api.js';
 import {icon} from './icons.js';
+import {showSpaces} from './names.js';
 import {allGrants, loadGrants, noGrants} from './rights.js';
 import {dialog, h, notice, show} from './ui.js';
 
-// whoAmI fills in auth, user and grants of the session. named is the certificate's name if no such user exists.
-export async function whoAmI(session) {
-  const [{enabled}, {user = '', exists = false, rights}] = await Promise.all([call('auth/status'), call('conclave/access/check')]);
-  session.auth = Boolean(enabled);
-  session.user = session.auth && !exists ? '' : user;
-  session.named = user && !exists ? user : '';
+// grantsOf returns a user's grants, or none if the cluster refuses to tell them.
+function grantsOf(user, rights) {
+  return loadGrants(user, rights).catch(error => {
+    if (error instanceof Refusal && !error.unavailable && !error.again) return noGrants;
+    throw error;
+  });
+}
 
-  if (!session.auth) session.grants = allGrants;
-  else session.grants = session.user ? await loadGrants(session.user, rights).catch(() => noGrants) : noGrants;
+// whoAmI resolves to {auth, user, grants, named}. named is the certificate's name if no such user exists.
+export async function whoAmI() {
+  const [{enabled}, {user = '', exists = false, rights}] = await Promise.all([call('auth/status'), call('conclave/access/check')]);
+  const named = exists ? '' : user;
+
+  if (!enabled) return {auth: false, user, named, grants: allGrants};
+  if (!exists) return {auth: true, user: '', named, grants: noGrants};
+  return {auth: true, user, named, grants: await grantsOf(user, rights)};
+}
+
+let ending = false;
+
+// An unsaved edit must not keep a session from ending.
+addEventListener('beforeunload', event => {
+  if (ending) event.stopImmediatePropagation();
+}, {capture: true});
+
+// endSession empties the page and loads it again, so that nothing of the user's is left in any module. If there is a
+// prompt, the new page asks for a sign-in with it.
+export function endSession(session, prompt) {
+  ending = true;
+  disconnect();
+  show(document.body);
+
+  const [view] = location.hash.split('?'); // the rest may name a key
+  history.replaceState({ended: {user: session.user, address: location.hash, prompt}}, '', location.pathname + view);
+  location.reload();
+}
+
+// takeEndedSession returns {user, address, prompt} of the session whose end has loaded this page, or an empty object.
+export function takeEndedSession() {
+  const ended = history.state?.ended ?? {};
+  history.replaceState(null, '');
+  return ended;
 }
 
 // askWho prompts the user to sign in, and resolves to whether that was done.
@@ -42,21 +76,17 @@ export function askWho(why) {
   }).then(Boolean);
 }
 
-// userMenu shows who is signed in, with a button to sign out or switch users.
-export function userMenu(session, again) {
+// userMenu shows who is signed in, with a button to sign out or switch users. enter asks for a sign-in if nobody is.
+export function userMenu(session, enter) {
   if (!session.auth) return null;
-  const button = signedIn() ?
-    h('button', {type: 'button', class: 'quiet small', onclick: () => { signOut(); again(); }}, 'Sign out') :
-    h('button', {type: 'button', class: 'quiet small', onclick: async () => { if (await askWho()) again(); }}, session.user ? 'Switch user' : 'Sign in');
-  return [session.user ? h('span', null, icon('user'), h('b', null, session.user), !signedIn() && h('span', {class: 'method'}, ' (by certificate)')) : null, button];
-}
 
-// askAgain has requests that are refused for want of a login wait for one. again is told of it,
-// givenUp that the user wants none, and denied that a right was missing.
-export function askAgain(again, givenUp, denied) {
-  whenRefused(async () => {
-    const done = await askWho(signedIn() ? 'Your session has expired. Sign in again to continue.' : 'Sign in to continue.');
-    setTimeout(done ? again : givenUp); // after the request, which may be one of theirs
-    return done;
-  }, denied);
+  const button = (text, onclick) => h('button', {type: 'button', class: 'quiet small', onclick}, text);
+  if (!session.user) return button('Sign in', enter);
+
+  const user = method => h('span', null, icon('user'), h('b', null, showSpaces(session.user)), method);
+  if (signedIn()) return [user(), button('Sign out', () => endSession(session))];
+  return [
+    user(h('span', {class: 'method'}, ' (by certificate)')),
+    button('Switch user', () => endSession(session, 'Sign in as another user.')),
+  ];
 }
