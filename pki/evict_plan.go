@@ -77,7 +77,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 		return nil, nil, fmt.Errorf("%w: the eviction would revoke the certificate of this request, serial %s: use a certificate issued on another host, or set --keep or --revoke-own-certificate", certificate.ErrRequest, callerSerial)
 	}
 
-	for _, c := range validRecords(view, r.o.Now(), func(c *pb.Issued) bool { return c.GetMember() == 0 }) {
+	for _, c := range acceptedRecords(view, r.o.Now(), func(c *pb.Issued) bool { return c.GetMember() == 0 }) {
 		switch i := inventory[c.GetSerial()]; {
 		case survives(i), slices.Contains(req.GetKeep(), c.GetSerial()):
 			resp.Renew = append(resp.Renew, c)

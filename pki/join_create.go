@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -131,7 +133,24 @@ func (i *Issuer) ListJoinTokens(context.Context, *pb.ListJoinTokensRequest) (*pb
 	if cluster == nil {
 		return nil, errJustFormed
 	}
-	return &pb.ListJoinTokensResponse{Tokens: (*cluster).Ledger().Tokens()}, nil
+
+	tokens := (*cluster).Ledger().Tokens()
+	for n, t := range tokens {
+		tokens[n] = reportedToken(t)
+	}
+	return &pb.ListJoinTokensResponse{Tokens: tokens}, nil
+}
+
+// reportedToken returns a token of the ledger as clients see it. The deletion of a user also marks its used tokens,
+// so that a request cannot be repeated. Such a token was used, and was not revoked before that.
+func reportedToken(t *pb.JoinToken) *pb.JoinToken {
+	if t.GetUsed() == 0 || t.RevocationTime() != 0 {
+		return t
+	}
+
+	used := proto.CloneOf(t)
+	used.Revoked = 0
+	return used
 }
 
 // RevokeJoinToken revokes a token. A certificate that was issued with it stays valid.
@@ -153,7 +172,7 @@ func (i *Issuer) RevokeJoinToken(ctx context.Context, req *pb.RevokeJoinTokenReq
 	case err != nil:
 		return nil, fmt.Errorf("enter the revocation into the ledger: %w", err)
 	}
-	return &pb.RevokeJoinTokenResponse{Token: (*cluster).Ledger().Token(req.GetId())}, nil
+	return &pb.RevokeJoinTokenResponse{Token: reportedToken((*cluster).Ledger().Token(req.GetId()))}, nil
 }
 
 // clusterMembers returns the members that this one knows, nil if it knows none yet.

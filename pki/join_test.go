@@ -467,3 +467,35 @@ func TestJoin_afterEviction(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The deletion of a user has no time. It must not look like a revocation before the token's use.
+func TestJoin_userDeleted(t *testing.T) {
+	p := newJoinCluster(t, 1)
+	used := p.clientToken()
+	p.clientToken()
+	if _, err := used.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); err != nil {
+		t.Fatal(err)
+	}
+	p.deleteUser("alice")
+
+	issuer := p.members[0].Issuer()
+	list, err := issuer.ListJoinTokens(t.Context(), nil)
+	must(t, err)
+	if len(list.GetTokens()) != 2 {
+		t.Fatalf("the tokens are %v", list)
+	}
+	for _, token := range list.GetTokens() {
+		if (token.GetUsed() != 0) == (token.GetRevoked() != 0) || token.RevocationTime() != 0 {
+			t.Errorf("want a token that is either used, or revoked without a time: %v", token)
+		}
+		if p.log.view.Token(token.GetId()).GetRevoked() == 0 {
+			t.Errorf("the ledger still accepts %v", token)
+		}
+	}
+
+	trust, err := issuer.Trust(t.Context(), nil)
+	must(t, err)
+	if n := trust.GetCas()[0].GetCertificates(); n != 0 {
+		t.Errorf("the CA has %d valid certificates, want none", n)
+	}
+}

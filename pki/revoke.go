@@ -96,7 +96,7 @@ func (r *Renewer) sameHolder(view *ledger.View, req *pb.RevokeRequest, serial []
 		profile = string(renewal.Profile)
 		subject = renewal.CN
 	}
-	return validRecords(view, r.o.Now(), func(c *pb.Issued) bool { return c.GetProfile() == profile && c.GetSubject() == subject })
+	return acceptedRecords(view, r.o.Now(), func(c *pb.Issued) bool { return c.GetProfile() == profile && c.GetSubject() == subject })
 }
 
 // toRevoke returns an error if a request would revoke nothing, for instance because of a typo. Otherwise the

@@ -27,7 +27,7 @@ func (i *Issuer) Trust(context.Context, *pb.TrustRequest) (*pb.TrustResponse, er
 // oldCertificates returns the certificates of clients and other servers that retiring the old CAs would invalidate.
 func oldCertificates(view *ledger.View, now time.Time) []*pb.CertificateRecord {
 	newest, _ := view.Generation()
-	return validRecords(view, now, func(r *pb.Issued) bool {
+	return acceptedRecords(view, now, func(r *pb.Issued) bool {
 		return r.GetGeneration() < newest.GetNumber() && r.GetProfile() != string(certificate.ProfilePeer) && r.GetMember() == 0
 	})
 }
@@ -36,8 +36,10 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 	trust := view.Trust()
 	resp := new(pb.TrustResponse)
 	validByGeneration := map[uint64]uint32{}
-	for _, r := range validRecords(view, r.o.Now(), func(r *pb.Issued) bool { return r.GetMember() == 0 }) {
-		validByGeneration[r.GetGeneration()]++
+	for _, r := range acceptedRecords(view, r.o.Now(), func(r *pb.Issued) bool { return r.GetMember() == 0 }) {
+		if !r.GetNameless() {
+			validByGeneration[r.GetGeneration()]++
+		}
 	}
 
 	generations, err := parseTrust(trust)
@@ -79,9 +81,9 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 	return resp
 }
 
-// validRecords returns the certificates in the inventory that include selects and that are neither expired nor
-// revoked.
-func validRecords(view *ledger.View, now time.Time, include func(*pb.Issued) bool) []*pb.CertificateRecord {
+// acceptedRecords returns the certificates in the inventory that include selects and that are neither expired nor
+// revoked. Those of deleted users are among them: they identify nobody, but can still connect.
+func acceptedRecords(view *ledger.View, now time.Time, include func(*pb.Issued) bool) []*pb.CertificateRecord {
 	return slices.DeleteFunc(records(view, include), func(r *pb.CertificateRecord) bool {
 		invalid := r.GetNotAfter() <= now.Unix() || r.GetRevoked() != 0 || r.GetRejected() != ""
 		return invalid || r.GetGeneration() == 0

@@ -215,7 +215,8 @@ func (l *Ledger) revokeToken(id []byte, now int64) (bool, error) {
 	return l.revokeTokens(func(candidate *pb.JoinToken) bool { return candidate == t }, now), nil
 }
 
-// revokeTokens revokes the tokens for which matches returns true. now is 0 if the command has no time.
+// revokeTokens revokes the tokens for which matches returns true. now is 0 if the command has no time, which
+// JoinToken.RevocationTime recognizes.
 func (l *Ledger) revokeTokens(matches func(*pb.JoinToken) bool, now int64) (changed bool) {
 	for _, t := range l.Current().Tokens() {
 		if matches(t) && t.GetRevoked() == 0 {

@@ -2344,9 +2344,10 @@ type JoinToken struct {
 	// The user who made it, "" where that is not known.
 	By string `protobuf:"bytes,9,opt,name=by,proto3" json:"by,omitempty"`
 	// The key that it gave a certificate for, as in JoinTokenUse, and since when.
-	UsedBy  []byte `protobuf:"bytes,10,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
-	Used    int64  `protobuf:"varint,11,opt,name=used,proto3" json:"used,omitempty"`
-	Revoked int64  `protobuf:"varint,12,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	UsedBy []byte `protobuf:"bytes,10,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
+	Used   int64  `protobuf:"varint,11,opt,name=used,proto3" json:"used,omitempty"`
+	// Equal to created if the time is not known: the deletion of a user has none.
+	Revoked int64 `protobuf:"varint,12,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	// From feature level 5 on: the serial number of the certificate with which it was created.
 	BySerial      []byte `protobuf:"bytes,13,opt,name=by_serial,json=bySerial,proto3" json:"by_serial,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -239,8 +239,10 @@ func tokenRows(list []*pb.JoinToken, now time.Time) [][]string {
 		}
 
 		switch {
+		case t.RevocationTime() != 0:
+			state = "revoked " + formatTime(t.RevocationTime())
 		case t.GetRevoked() != 0:
-			state = "revoked " + formatTime(t.GetRevoked())
+			state = "revoked at an unknown time"
 		case t.GetUsed() != 0:
 			state = "used " + formatTime(t.GetUsed())
 		case t.GetNotAfter() <= now.Unix():
