@@ -153,6 +153,7 @@ var rules = map[string]rule{
 	conclavepb.Overview_Show_FullMethodName:  {level: anyUser},
 	conclavepb.Access_Check_FullMethodName:   {level: public}, // reveals only the caller's own access
 	conclavepb.Access_List_FullMethodName:    {level: rootOnly, privileges: []string{Audit}},
+	conclavepb.Access_Explain_FullMethodName: {level: rootOnly, privileges: []string{Audit}},
 	conclavepb.Access_Watches_FullMethodName: {level: rootOnly},
 	conclavepb.Access_Preview_FullMethodName: {level: rootOnly},
 	conclavepb.Access_Apply_FullMethodName:   {level: rootOnly},

@@ -162,6 +162,7 @@ var table = map[string]*Method{
 	conclavepb.Access_Check_FullMethodName:          {Effect: Read, served: Damaged},
 	conclavepb.Access_List_FullMethodName:           {Effect: Read, served: Damaged, Listing: true},
 	conclavepb.Access_Watches_FullMethodName:        {Effect: Read, served: Damaged, Listing: true},
+	conclavepb.Access_Explain_FullMethodName:        {Effect: Read, served: Damaged},
 	conclavepb.Access_Preview_FullMethodName:        {Effect: Read, served: Damaged},
 	conclavepb.Access_EmptyPasswords_FullMethodName: {Effect: Read, served: Damaged},
 	conclavepb.Access_GrantRight_FullMethodName:     {Effect: Access, served: Damaged, target: request(grantRightTarget)},

@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 // Access is a set of permissions and privileges.
@@ -37,7 +38,7 @@ func grantsOf(v *auth.View, u *auth.User) (grants []Grant) {
 			for _, p := range role.Permissions() {
 				kind := p.GetPermType()
 				grants = append(grants, Grant{
-					Role: name, Keys: spanOf(p.GetKey(), p.GetRangeEnd()),
+					Role: name, Keys: SpanOf(p.GetKey(), p.GetRangeEnd()),
 					Read:  kind == authpb.Permission_READ || kind == authpb.Permission_READWRITE,
 					Write: kind == authpb.Permission_WRITE || kind == authpb.Permission_READWRITE,
 				})
@@ -136,19 +137,21 @@ func (a Access) String() string {
 }
 
 // String returns a text such as "read /motd (role app)".
-func (g Grant) String() string { return g.Allows() + " (role " + g.Role + ")" }
+func (g Grant) String() string {
+	return g.Allows(Span.String) + " (role " + term.ShowSpaces(g.Role) + ")"
+}
 
-// Allows returns a text such as "read /motd".
-func (g Grant) Allows() string {
+// Allows returns a text such as "read /motd". keysText is Span.String or Span.Interval.
+func (g Grant) Allows(keysText func(Span) string) string {
 	switch {
 	case g.Role == auth.Root:
 		return "full access"
 	case g.Right != "":
 		return "right " + g.Right
 	case g.Read && g.Write:
-		return "readwrite " + g.Keys.String()
+		return "readwrite " + keysText(g.Keys)
 	case g.Write:
-		return "write " + g.Keys.String()
+		return "write " + keysText(g.Keys)
 	}
-	return "read " + g.Keys.String()
+	return "read " + keysText(g.Keys)
 }

@@ -78,7 +78,7 @@ func (r *report) add(kind, format string, operands ...any) *pb.AccessFinding {
 
 // addForUser adds a finding about a user.
 func (r *report) addForUser(user, kind, text string) *pb.AccessFinding {
-	f := r.add(kind, "user %s: %s", user, text)
+	f := r.add(kind, "user %s: %s", term.ShowSpaces(user), text)
 	f.User = strings.ToValidUTF8(user, "\uFFFD")
 	return f
 }
@@ -176,12 +176,12 @@ func (r *report) rule(c RuleChange) {
 		r.add(KindRule, "login rule %q and its certificates stop working while authentication is disabled", name).Surprise = true
 	default:
 		const text = "login rule %q and its certificates stop working while user %s has the role root"
-		r.add(KindRule, text, name, c.After.GetUser()).Surprise = true
+		r.add(KindRule, text, name, term.ShowSpaces(c.After.GetUser())).Surprise = true
 	}
 
 	for _, other := range c.StillAcceptedBy {
 		const text = "login rule %q still accepts the same tokens, as user %s"
-		r.add(KindRemains, text, other, r.after.rule(other).GetUser()).Surprise = true
+		r.add(KindRemains, text, other, term.ShowSpaces(r.after.rule(other).GetUser())).Surprise = true
 	}
 }
 
@@ -189,7 +189,7 @@ func ruleText(r *pb.LoginRule) string {
 	if !hasOwner(r) {
 		return "refuses new logins because no claim names an owner"
 	}
-	return fmt.Sprintf("admits %s from %s as user %s", strings.Join(r.ClaimList(), " and "), r.GetIssuer(), r.GetUser())
+	return fmt.Sprintf("admits %s from %s as user %s", strings.Join(r.ClaimList(), " and "), r.GetIssuer(), term.ShowSpaces(r.GetUser()))
 }
 
 func (r *report) lockout() {
@@ -261,7 +261,7 @@ func grantLines(grants []Grant) (lines []string) {
 
 func userLines(names []string) (lines []string) {
 	for _, name := range names {
-		lines = append(lines, "user "+term.Escape(name))
+		lines = append(lines, "user "+term.Escape(term.ShowSpaces(name)))
 	}
 	return lines
 }

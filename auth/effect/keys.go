@@ -3,6 +3,9 @@ package effect
 import (
 	"cmp"
 	"slices"
+	"strings"
+
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 // firstKey is the lowest key. As the end of one of etcd's ranges, it means that the range has no end.
@@ -16,8 +19,8 @@ type Keys []Span
 
 var allKeys = Keys{{From: firstKey}}
 
-// spanOf returns the span of a permission's key and range_end.
-func spanOf(key, end []byte) Span {
+// SpanOf returns the span of a permission's key and range_end.
+func SpanOf(key, end []byte) Span {
 	from := max(string(key), firstKey)
 	switch string(end) {
 	case "":
@@ -74,8 +77,37 @@ func (s Span) isPrefix() bool {
 	return last >= 0 && s.To == s.From[:last]+string([]byte{s.From[last] + 1})
 }
 
-// String writes a span as role get does.
+// coversPrefix is isPrefix for any From. A last byte of 0xff cannot be incremented, so an earlier one is.
+func (s Span) coversPrefix() bool {
+	for strings.HasSuffix(s.From, "\xff") {
+		s.From = s.From[:len(s.From)-1]
+	}
+	return s.isPrefix()
+}
+
+// String says in words which keys a span has. web/testdata/ranges.json has the cases that the console shares.
 func (s Span) String() string {
+	from := term.ShowSpaces(s.From)
+	to := term.ShowSpaces(s.To)
+	switch {
+	case s == allKeys[0]:
+		return "all keys"
+	case s.To == "":
+		return "all keys from " + from + " onward"
+	case s.To == s.From+"\x00":
+		return from
+	case s.From == firstKey:
+		return "keys before " + to
+	case s.coversPrefix() && strings.HasSuffix(s.From, "/"):
+		return "keys under " + from
+	case s.coversPrefix():
+		return "keys with prefix " + from
+	}
+	return "keys from " + from + " up to but excluding " + to
+}
+
+// Interval writes a span as role get does, for output that programs read.
+func (s Span) Interval() string {
 	switch {
 	case s == allKeys[0]:
 		return "all keys"

@@ -203,7 +203,7 @@ func (p principal) issue(r *pb.IssueRequest) Holder {
 }
 
 func (p principal) keys(q Query) Holder {
-	span := spanOf(q.Key, q.End)
+	span := SpanOf(q.Key, q.End)
 	requested := Access{Read: Keys{span}}
 	if q.Write {
 		requested = Access{Write: Keys{span}}

@@ -104,6 +104,7 @@ var rightsTable = []rightsRow{
 
 	{method: "Access/Check", allowed: everyHolder},
 	{method: "Access/List", allowed: auditors},
+	{method: "Access/Explain", allowed: auditors},
 	{method: "Access/Watches"},
 	{method: "Access/Preview"},
 	{method: "Access/Apply"},

@@ -16,8 +16,8 @@ import (
 // them changes nothing.
 var ownRoutes = map[string]int{
 	"access/check": http.StatusOK, "access/list": http.StatusForbidden, "access/watches": http.StatusForbidden, "access/apply": http.StatusForbidden,
-	"access/empty-passwords": http.StatusForbidden,
-	"access/grant-right":     http.StatusForbidden, "access/revoke-right": http.StatusForbidden, "access/preview": http.StatusForbidden,
+	"access/empty-passwords": http.StatusForbidden, "access/explain": http.StatusForbidden,
+	"access/grant-right": http.StatusForbidden, "access/revoke-right": http.StatusForbidden, "access/preview": http.StatusForbidden,
 	"audit/anchors": http.StatusForbidden, "audit/records": http.StatusForbidden, "audit/search": http.StatusForbidden, "ca/status": http.StatusForbidden, "ca/retire": http.StatusForbidden,
 	"certificates/list": http.StatusForbidden, "certificates/issue": http.StatusForbidden, "certificates/revoke": http.StatusForbidden,
 	"certificates/revocation-list": http.StatusOK, "debug/raft": http.StatusOK, "overview/show": http.StatusOK,

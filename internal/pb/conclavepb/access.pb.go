@@ -432,6 +432,131 @@ func (x *AccessPermission) GetWrite() bool {
 	return false
 }
 
+type AccessExplainRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// As in etcd's RangeRequest.
+	Key      []byte `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	RangeEnd []byte `protobuf:"bytes,3,opt,name=range_end,json=rangeEnd,proto3" json:"range_end,omitempty"`
+	// Asks about writing instead of reading.
+	Write         bool `protobuf:"varint,4,opt,name=write,proto3" json:"write,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessExplainRequest) Reset() {
+	*x = AccessExplainRequest{}
+	mi := &file_access_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessExplainRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessExplainRequest) ProtoMessage() {}
+
+func (x *AccessExplainRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_access_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessExplainRequest.ProtoReflect.Descriptor instead.
+func (*AccessExplainRequest) Descriptor() ([]byte, []int) {
+	return file_access_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *AccessExplainRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *AccessExplainRequest) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *AccessExplainRequest) GetRangeEnd() []byte {
+	if x != nil {
+		return x.RangeEnd
+	}
+	return nil
+}
+
+func (x *AccessExplainRequest) GetWrite() bool {
+	if x != nil {
+		return x.Write
+	}
+	return false
+}
+
+// AccessExplainResponse applies while authentication is on.
+type AccessExplainResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// There is such a user.
+	Exists bool `protobuf:"varint,1,opt,name=exists,proto3" json:"exists,omitempty"`
+	// The roles that together allow the access to all of the keys, sorted. None if it is denied.
+	Roles         []string `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessExplainResponse) Reset() {
+	*x = AccessExplainResponse{}
+	mi := &file_access_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessExplainResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessExplainResponse) ProtoMessage() {}
+
+func (x *AccessExplainResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_access_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessExplainResponse.ProtoReflect.Descriptor instead.
+func (*AccessExplainResponse) Descriptor() ([]byte, []int) {
+	return file_access_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AccessExplainResponse) GetExists() bool {
+	if x != nil {
+		return x.Exists
+	}
+	return false
+}
+
+func (x *AccessExplainResponse) GetRoles() []string {
+	if x != nil {
+		return x.Roles
+	}
+	return nil
+}
+
 type EmptyPasswordsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -440,7 +565,7 @@ type EmptyPasswordsRequest struct {
 
 func (x *EmptyPasswordsRequest) Reset() {
 	*x = EmptyPasswordsRequest{}
-	mi := &file_access_proto_msgTypes[7]
+	mi := &file_access_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -452,7 +577,7 @@ func (x *EmptyPasswordsRequest) String() string {
 func (*EmptyPasswordsRequest) ProtoMessage() {}
 
 func (x *EmptyPasswordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[7]
+	mi := &file_access_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -465,7 +590,7 @@ func (x *EmptyPasswordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmptyPasswordsRequest.ProtoReflect.Descriptor instead.
 func (*EmptyPasswordsRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{7}
+	return file_access_proto_rawDescGZIP(), []int{9}
 }
 
 // EmptyPasswordsResponse lists user names, administrators first.
@@ -483,7 +608,7 @@ type EmptyPasswordsResponse struct {
 
 func (x *EmptyPasswordsResponse) Reset() {
 	*x = EmptyPasswordsResponse{}
-	mi := &file_access_proto_msgTypes[8]
+	mi := &file_access_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -495,7 +620,7 @@ func (x *EmptyPasswordsResponse) String() string {
 func (*EmptyPasswordsResponse) ProtoMessage() {}
 
 func (x *EmptyPasswordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[8]
+	mi := &file_access_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -508,7 +633,7 @@ func (x *EmptyPasswordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmptyPasswordsResponse.ProtoReflect.Descriptor instead.
 func (*EmptyPasswordsResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{8}
+	return file_access_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *EmptyPasswordsResponse) GetEmpty() []string {
@@ -540,7 +665,7 @@ type AccessWatchesRequest struct {
 
 func (x *AccessWatchesRequest) Reset() {
 	*x = AccessWatchesRequest{}
-	mi := &file_access_proto_msgTypes[9]
+	mi := &file_access_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -552,7 +677,7 @@ func (x *AccessWatchesRequest) String() string {
 func (*AccessWatchesRequest) ProtoMessage() {}
 
 func (x *AccessWatchesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[9]
+	mi := &file_access_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -565,7 +690,7 @@ func (x *AccessWatchesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessWatchesRequest.ProtoReflect.Descriptor instead.
 func (*AccessWatchesRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{9}
+	return file_access_proto_rawDescGZIP(), []int{11}
 }
 
 type AccessWatchesResponse struct {
@@ -580,7 +705,7 @@ type AccessWatchesResponse struct {
 
 func (x *AccessWatchesResponse) Reset() {
 	*x = AccessWatchesResponse{}
-	mi := &file_access_proto_msgTypes[10]
+	mi := &file_access_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -592,7 +717,7 @@ func (x *AccessWatchesResponse) String() string {
 func (*AccessWatchesResponse) ProtoMessage() {}
 
 func (x *AccessWatchesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[10]
+	mi := &file_access_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -605,7 +730,7 @@ func (x *AccessWatchesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessWatchesResponse.ProtoReflect.Descriptor instead.
 func (*AccessWatchesResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{10}
+	return file_access_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AccessWatchesResponse) GetAnonymous() int64 {
@@ -640,7 +765,7 @@ type AccessApplyRequest struct {
 
 func (x *AccessApplyRequest) Reset() {
 	*x = AccessApplyRequest{}
-	mi := &file_access_proto_msgTypes[11]
+	mi := &file_access_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -652,7 +777,7 @@ func (x *AccessApplyRequest) String() string {
 func (*AccessApplyRequest) ProtoMessage() {}
 
 func (x *AccessApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[11]
+	mi := &file_access_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -665,7 +790,7 @@ func (x *AccessApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessApplyRequest.ProtoReflect.Descriptor instead.
 func (*AccessApplyRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{11}
+	return file_access_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AccessApplyRequest) GetFile() []byte {
@@ -713,7 +838,7 @@ type AccessApplyResponse struct {
 
 func (x *AccessApplyResponse) Reset() {
 	*x = AccessApplyResponse{}
-	mi := &file_access_proto_msgTypes[12]
+	mi := &file_access_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -725,7 +850,7 @@ func (x *AccessApplyResponse) String() string {
 func (*AccessApplyResponse) ProtoMessage() {}
 
 func (x *AccessApplyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[12]
+	mi := &file_access_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -738,7 +863,7 @@ func (x *AccessApplyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessApplyResponse.ProtoReflect.Descriptor instead.
 func (*AccessApplyResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{12}
+	return file_access_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AccessApplyResponse) GetSteps() []string {
@@ -760,7 +885,7 @@ type AccessPreviewRequest struct {
 
 func (x *AccessPreviewRequest) Reset() {
 	*x = AccessPreviewRequest{}
-	mi := &file_access_proto_msgTypes[13]
+	mi := &file_access_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +897,7 @@ func (x *AccessPreviewRequest) String() string {
 func (*AccessPreviewRequest) ProtoMessage() {}
 
 func (x *AccessPreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[13]
+	mi := &file_access_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +910,7 @@ func (x *AccessPreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessPreviewRequest.ProtoReflect.Descriptor instead.
 func (*AccessPreviewRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{13}
+	return file_access_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AccessPreviewRequest) GetChanges() []*AccessChange {
@@ -830,7 +955,7 @@ type AccessChange struct {
 
 func (x *AccessChange) Reset() {
 	*x = AccessChange{}
-	mi := &file_access_proto_msgTypes[14]
+	mi := &file_access_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -842,7 +967,7 @@ func (x *AccessChange) String() string {
 func (*AccessChange) ProtoMessage() {}
 
 func (x *AccessChange) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[14]
+	mi := &file_access_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -855,7 +980,7 @@ func (x *AccessChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessChange.ProtoReflect.Descriptor instead.
 func (*AccessChange) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{14}
+	return file_access_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AccessChange) GetRequest() isAccessChange_Request {
@@ -1119,7 +1244,7 @@ type AccessPreviewResponse struct {
 
 func (x *AccessPreviewResponse) Reset() {
 	*x = AccessPreviewResponse{}
-	mi := &file_access_proto_msgTypes[15]
+	mi := &file_access_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1256,7 @@ func (x *AccessPreviewResponse) String() string {
 func (*AccessPreviewResponse) ProtoMessage() {}
 
 func (x *AccessPreviewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[15]
+	mi := &file_access_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1269,7 @@ func (x *AccessPreviewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessPreviewResponse.ProtoReflect.Descriptor instead.
 func (*AccessPreviewResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{15}
+	return file_access_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AccessPreviewResponse) GetFindings() []*AccessFinding {
@@ -1177,7 +1302,7 @@ type AccessFinding struct {
 
 func (x *AccessFinding) Reset() {
 	*x = AccessFinding{}
-	mi := &file_access_proto_msgTypes[16]
+	mi := &file_access_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1314,7 @@ func (x *AccessFinding) String() string {
 func (*AccessFinding) ProtoMessage() {}
 
 func (x *AccessFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[16]
+	mi := &file_access_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1327,7 @@ func (x *AccessFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessFinding.ProtoReflect.Descriptor instead.
 func (*AccessFinding) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{16}
+	return file_access_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AccessFinding) GetKind() string {
@@ -1271,7 +1396,7 @@ type GrantRightRequest struct {
 
 func (x *GrantRightRequest) Reset() {
 	*x = GrantRightRequest{}
-	mi := &file_access_proto_msgTypes[17]
+	mi := &file_access_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1408,7 @@ func (x *GrantRightRequest) String() string {
 func (*GrantRightRequest) ProtoMessage() {}
 
 func (x *GrantRightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[17]
+	mi := &file_access_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1421,7 @@ func (x *GrantRightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRightRequest.ProtoReflect.Descriptor instead.
 func (*GrantRightRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{17}
+	return file_access_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GrantRightRequest) GetRole() string {
@@ -1321,7 +1446,7 @@ type GrantRightResponse struct {
 
 func (x *GrantRightResponse) Reset() {
 	*x = GrantRightResponse{}
-	mi := &file_access_proto_msgTypes[18]
+	mi := &file_access_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1458,7 @@ func (x *GrantRightResponse) String() string {
 func (*GrantRightResponse) ProtoMessage() {}
 
 func (x *GrantRightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[18]
+	mi := &file_access_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1471,7 @@ func (x *GrantRightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRightResponse.ProtoReflect.Descriptor instead.
 func (*GrantRightResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{18}
+	return file_access_proto_rawDescGZIP(), []int{20}
 }
 
 type RevokeRightRequest struct {
@@ -1359,7 +1484,7 @@ type RevokeRightRequest struct {
 
 func (x *RevokeRightRequest) Reset() {
 	*x = RevokeRightRequest{}
-	mi := &file_access_proto_msgTypes[19]
+	mi := &file_access_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1371,7 +1496,7 @@ func (x *RevokeRightRequest) String() string {
 func (*RevokeRightRequest) ProtoMessage() {}
 
 func (x *RevokeRightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[19]
+	mi := &file_access_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1384,7 +1509,7 @@ func (x *RevokeRightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeRightRequest.ProtoReflect.Descriptor instead.
 func (*RevokeRightRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{19}
+	return file_access_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RevokeRightRequest) GetRole() string {
@@ -1409,7 +1534,7 @@ type RevokeRightResponse struct {
 
 func (x *RevokeRightResponse) Reset() {
 	*x = RevokeRightResponse{}
-	mi := &file_access_proto_msgTypes[20]
+	mi := &file_access_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1546,7 @@ func (x *RevokeRightResponse) String() string {
 func (*RevokeRightResponse) ProtoMessage() {}
 
 func (x *RevokeRightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[20]
+	mi := &file_access_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1559,7 @@ func (x *RevokeRightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeRightResponse.ProtoReflect.Descriptor instead.
 func (*RevokeRightResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{20}
+	return file_access_proto_rawDescGZIP(), []int{22}
 }
 
 // RoleRights lists a role's privileges besides permissions. Its field is among those of etcd's
@@ -1448,7 +1573,7 @@ type RoleRights struct {
 
 func (x *RoleRights) Reset() {
 	*x = RoleRights{}
-	mi := &file_access_proto_msgTypes[21]
+	mi := &file_access_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +1585,7 @@ func (x *RoleRights) String() string {
 func (*RoleRights) ProtoMessage() {}
 
 func (x *RoleRights) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[21]
+	mi := &file_access_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +1598,7 @@ func (x *RoleRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoleRights.ProtoReflect.Descriptor instead.
 func (*RoleRights) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{21}
+	return file_access_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RoleRights) GetRights() []string {
@@ -1514,7 +1639,15 @@ const file_access_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1b\n" +
 	"\trange_end\x18\x02 \x01(\fR\brangeEnd\x12\x12\n" +
 	"\x04read\x18\x03 \x01(\bR\x04read\x12\x14\n" +
-	"\x05write\x18\x04 \x01(\bR\x05write\"\x17\n" +
+	"\x05write\x18\x04 \x01(\bR\x05write\"o\n" +
+	"\x14AccessExplainRequest\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\x12\x1b\n" +
+	"\trange_end\x18\x03 \x01(\fR\brangeEnd\x12\x14\n" +
+	"\x05write\x18\x04 \x01(\bR\x05write\"E\n" +
+	"\x15AccessExplainResponse\x12\x16\n" +
+	"\x06exists\x18\x01 \x01(\bR\x06exists\x12\x14\n" +
+	"\x05roles\x18\x02 \x03(\tR\x05roles\"\x17\n" +
 	"\x15EmptyPasswordsRequest\"d\n" +
 	"\x16EmptyPasswordsResponse\x12\x14\n" +
 	"\x05empty\x18\x01 \x03(\tR\x05empty\x12\x16\n" +
@@ -1584,10 +1717,11 @@ const file_access_proto_rawDesc = "" +
 	"\x13RevokeRightResponse\"%\n" +
 	"\n" +
 	"RoleRights\x12\x17\n" +
-	"\x06rights\x18\xda6 \x03(\tR\x06rights2\xc8\b\n" +
+	"\x06rights\x18\xda6 \x03(\tR\x06rights2\xd1\t\n" +
 	"\x06Access\x12~\n" +
 	"\x05Check\x12&.conclave.access.v1.AccessCheckRequest\x1a'.conclave.access.v1.AccessCheckResponse\"$\x82\xd3\xe4\x93\x02\x1e:\x01*\"\x19/v3/conclave/access/check\x12z\n" +
-	"\x04List\x12%.conclave.access.v1.AccessListRequest\x1a&.conclave.access.v1.AccessListResponse\"#\x82\xd3\xe4\x93\x02\x1d:\x01*\"\x18/v3/conclave/access/list\x12\x97\x01\n" +
+	"\x04List\x12%.conclave.access.v1.AccessListRequest\x1a&.conclave.access.v1.AccessListResponse\"#\x82\xd3\xe4\x93\x02\x1d:\x01*\"\x18/v3/conclave/access/list\x12\x86\x01\n" +
+	"\aExplain\x12(.conclave.access.v1.AccessExplainRequest\x1a).conclave.access.v1.AccessExplainResponse\"&\x82\xd3\xe4\x93\x02 :\x01*\"\x1b/v3/conclave/access/explain\x12\x97\x01\n" +
 	"\x0eEmptyPasswords\x12).conclave.access.v1.EmptyPasswordsRequest\x1a*.conclave.access.v1.EmptyPasswordsResponse\".\x82\xd3\xe4\x93\x02(:\x01*\"#/v3/conclave/access/empty-passwords\x12\x86\x01\n" +
 	"\aWatches\x12(.conclave.access.v1.AccessWatchesRequest\x1a).conclave.access.v1.AccessWatchesResponse\"&\x82\xd3\xe4\x93\x02 :\x01*\"\x1b/v3/conclave/access/watches\x12~\n" +
 	"\x05Apply\x12&.conclave.access.v1.AccessApplyRequest\x1a'.conclave.access.v1.AccessApplyResponse\"$\x82\xd3\xe4\x93\x02\x1e:\x01*\"\x19/v3/conclave/access/apply\x12\x86\x01\n" +
@@ -1608,7 +1742,7 @@ func file_access_proto_rawDescGZIP() []byte {
 	return file_access_proto_rawDescData
 }
 
-var file_access_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_access_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_access_proto_goTypes = []any{
 	(*AccessCheckRequest)(nil),                           // 0: conclave.access.v1.AccessCheckRequest
 	(*AccessCheckResponse)(nil),                          // 1: conclave.access.v1.AccessCheckResponse
@@ -1617,78 +1751,82 @@ var file_access_proto_goTypes = []any{
 	(*AccessUser)(nil),                                   // 4: conclave.access.v1.AccessUser
 	(*AccessRole)(nil),                                   // 5: conclave.access.v1.AccessRole
 	(*AccessPermission)(nil),                             // 6: conclave.access.v1.AccessPermission
-	(*EmptyPasswordsRequest)(nil),                        // 7: conclave.access.v1.EmptyPasswordsRequest
-	(*EmptyPasswordsResponse)(nil),                       // 8: conclave.access.v1.EmptyPasswordsResponse
-	(*AccessWatchesRequest)(nil),                         // 9: conclave.access.v1.AccessWatchesRequest
-	(*AccessWatchesResponse)(nil),                        // 10: conclave.access.v1.AccessWatchesResponse
-	(*AccessApplyRequest)(nil),                           // 11: conclave.access.v1.AccessApplyRequest
-	(*AccessApplyResponse)(nil),                          // 12: conclave.access.v1.AccessApplyResponse
-	(*AccessPreviewRequest)(nil),                         // 13: conclave.access.v1.AccessPreviewRequest
-	(*AccessChange)(nil),                                 // 14: conclave.access.v1.AccessChange
-	(*AccessPreviewResponse)(nil),                        // 15: conclave.access.v1.AccessPreviewResponse
-	(*AccessFinding)(nil),                                // 16: conclave.access.v1.AccessFinding
-	(*GrantRightRequest)(nil),                            // 17: conclave.access.v1.GrantRightRequest
-	(*GrantRightResponse)(nil),                           // 18: conclave.access.v1.GrantRightResponse
-	(*RevokeRightRequest)(nil),                           // 19: conclave.access.v1.RevokeRightRequest
-	(*RevokeRightResponse)(nil),                          // 20: conclave.access.v1.RevokeRightResponse
-	(*RoleRights)(nil),                                   // 21: conclave.access.v1.RoleRights
-	nil,                                                  // 22: conclave.access.v1.AccessApplyRequest.PasswordsEntry
-	(*etcdserverpb.AuthEnableRequest)(nil),               // 23: etcdserverpb.AuthEnableRequest
-	(*etcdserverpb.AuthDisableRequest)(nil),              // 24: etcdserverpb.AuthDisableRequest
-	(*etcdserverpb.AuthUserAddRequest)(nil),              // 25: etcdserverpb.AuthUserAddRequest
-	(*etcdserverpb.AuthUserDeleteRequest)(nil),           // 26: etcdserverpb.AuthUserDeleteRequest
-	(*etcdserverpb.AuthUserChangePasswordRequest)(nil),   // 27: etcdserverpb.AuthUserChangePasswordRequest
-	(*etcdserverpb.AuthUserGrantRoleRequest)(nil),        // 28: etcdserverpb.AuthUserGrantRoleRequest
-	(*etcdserverpb.AuthUserRevokeRoleRequest)(nil),       // 29: etcdserverpb.AuthUserRevokeRoleRequest
-	(*etcdserverpb.AuthRoleAddRequest)(nil),              // 30: etcdserverpb.AuthRoleAddRequest
-	(*etcdserverpb.AuthRoleDeleteRequest)(nil),           // 31: etcdserverpb.AuthRoleDeleteRequest
-	(*etcdserverpb.AuthRoleGrantPermissionRequest)(nil),  // 32: etcdserverpb.AuthRoleGrantPermissionRequest
-	(*etcdserverpb.AuthRoleRevokePermissionRequest)(nil), // 33: etcdserverpb.AuthRoleRevokePermissionRequest
-	(*LoginRuleChange)(nil),                              // 34: conclave.pki.v1.LoginRuleChange
-	(*RevokeRequest)(nil),                                // 35: conclave.pki.v1.RevokeRequest
-	(*RevokeJoinTokenRequest)(nil),                       // 36: conclave.pki.v1.RevokeJoinTokenRequest
+	(*AccessExplainRequest)(nil),                         // 7: conclave.access.v1.AccessExplainRequest
+	(*AccessExplainResponse)(nil),                        // 8: conclave.access.v1.AccessExplainResponse
+	(*EmptyPasswordsRequest)(nil),                        // 9: conclave.access.v1.EmptyPasswordsRequest
+	(*EmptyPasswordsResponse)(nil),                       // 10: conclave.access.v1.EmptyPasswordsResponse
+	(*AccessWatchesRequest)(nil),                         // 11: conclave.access.v1.AccessWatchesRequest
+	(*AccessWatchesResponse)(nil),                        // 12: conclave.access.v1.AccessWatchesResponse
+	(*AccessApplyRequest)(nil),                           // 13: conclave.access.v1.AccessApplyRequest
+	(*AccessApplyResponse)(nil),                          // 14: conclave.access.v1.AccessApplyResponse
+	(*AccessPreviewRequest)(nil),                         // 15: conclave.access.v1.AccessPreviewRequest
+	(*AccessChange)(nil),                                 // 16: conclave.access.v1.AccessChange
+	(*AccessPreviewResponse)(nil),                        // 17: conclave.access.v1.AccessPreviewResponse
+	(*AccessFinding)(nil),                                // 18: conclave.access.v1.AccessFinding
+	(*GrantRightRequest)(nil),                            // 19: conclave.access.v1.GrantRightRequest
+	(*GrantRightResponse)(nil),                           // 20: conclave.access.v1.GrantRightResponse
+	(*RevokeRightRequest)(nil),                           // 21: conclave.access.v1.RevokeRightRequest
+	(*RevokeRightResponse)(nil),                          // 22: conclave.access.v1.RevokeRightResponse
+	(*RoleRights)(nil),                                   // 23: conclave.access.v1.RoleRights
+	nil,                                                  // 24: conclave.access.v1.AccessApplyRequest.PasswordsEntry
+	(*etcdserverpb.AuthEnableRequest)(nil),               // 25: etcdserverpb.AuthEnableRequest
+	(*etcdserverpb.AuthDisableRequest)(nil),              // 26: etcdserverpb.AuthDisableRequest
+	(*etcdserverpb.AuthUserAddRequest)(nil),              // 27: etcdserverpb.AuthUserAddRequest
+	(*etcdserverpb.AuthUserDeleteRequest)(nil),           // 28: etcdserverpb.AuthUserDeleteRequest
+	(*etcdserverpb.AuthUserChangePasswordRequest)(nil),   // 29: etcdserverpb.AuthUserChangePasswordRequest
+	(*etcdserverpb.AuthUserGrantRoleRequest)(nil),        // 30: etcdserverpb.AuthUserGrantRoleRequest
+	(*etcdserverpb.AuthUserRevokeRoleRequest)(nil),       // 31: etcdserverpb.AuthUserRevokeRoleRequest
+	(*etcdserverpb.AuthRoleAddRequest)(nil),              // 32: etcdserverpb.AuthRoleAddRequest
+	(*etcdserverpb.AuthRoleDeleteRequest)(nil),           // 33: etcdserverpb.AuthRoleDeleteRequest
+	(*etcdserverpb.AuthRoleGrantPermissionRequest)(nil),  // 34: etcdserverpb.AuthRoleGrantPermissionRequest
+	(*etcdserverpb.AuthRoleRevokePermissionRequest)(nil), // 35: etcdserverpb.AuthRoleRevokePermissionRequest
+	(*LoginRuleChange)(nil),                              // 36: conclave.pki.v1.LoginRuleChange
+	(*RevokeRequest)(nil),                                // 37: conclave.pki.v1.RevokeRequest
+	(*RevokeJoinTokenRequest)(nil),                       // 38: conclave.pki.v1.RevokeJoinTokenRequest
 }
 var file_access_proto_depIdxs = []int32{
 	4,  // 0: conclave.access.v1.AccessListResponse.users:type_name -> conclave.access.v1.AccessUser
 	5,  // 1: conclave.access.v1.AccessListResponse.roles:type_name -> conclave.access.v1.AccessRole
 	6,  // 2: conclave.access.v1.AccessRole.permissions:type_name -> conclave.access.v1.AccessPermission
-	22, // 3: conclave.access.v1.AccessApplyRequest.passwords:type_name -> conclave.access.v1.AccessApplyRequest.PasswordsEntry
-	14, // 4: conclave.access.v1.AccessPreviewRequest.changes:type_name -> conclave.access.v1.AccessChange
-	23, // 5: conclave.access.v1.AccessChange.auth_enable:type_name -> etcdserverpb.AuthEnableRequest
-	24, // 6: conclave.access.v1.AccessChange.auth_disable:type_name -> etcdserverpb.AuthDisableRequest
-	25, // 7: conclave.access.v1.AccessChange.user_add:type_name -> etcdserverpb.AuthUserAddRequest
-	26, // 8: conclave.access.v1.AccessChange.user_delete:type_name -> etcdserverpb.AuthUserDeleteRequest
-	27, // 9: conclave.access.v1.AccessChange.user_change_password:type_name -> etcdserverpb.AuthUserChangePasswordRequest
-	28, // 10: conclave.access.v1.AccessChange.user_grant_role:type_name -> etcdserverpb.AuthUserGrantRoleRequest
-	29, // 11: conclave.access.v1.AccessChange.user_revoke_role:type_name -> etcdserverpb.AuthUserRevokeRoleRequest
-	30, // 12: conclave.access.v1.AccessChange.role_add:type_name -> etcdserverpb.AuthRoleAddRequest
-	31, // 13: conclave.access.v1.AccessChange.role_delete:type_name -> etcdserverpb.AuthRoleDeleteRequest
-	32, // 14: conclave.access.v1.AccessChange.role_grant_permission:type_name -> etcdserverpb.AuthRoleGrantPermissionRequest
-	33, // 15: conclave.access.v1.AccessChange.role_revoke_permission:type_name -> etcdserverpb.AuthRoleRevokePermissionRequest
-	17, // 16: conclave.access.v1.AccessChange.grant_right:type_name -> conclave.access.v1.GrantRightRequest
-	19, // 17: conclave.access.v1.AccessChange.revoke_right:type_name -> conclave.access.v1.RevokeRightRequest
-	34, // 18: conclave.access.v1.AccessChange.login_rule:type_name -> conclave.pki.v1.LoginRuleChange
-	35, // 19: conclave.access.v1.AccessChange.revoke:type_name -> conclave.pki.v1.RevokeRequest
-	36, // 20: conclave.access.v1.AccessChange.revoke_join_token:type_name -> conclave.pki.v1.RevokeJoinTokenRequest
-	16, // 21: conclave.access.v1.AccessPreviewResponse.findings:type_name -> conclave.access.v1.AccessFinding
+	24, // 3: conclave.access.v1.AccessApplyRequest.passwords:type_name -> conclave.access.v1.AccessApplyRequest.PasswordsEntry
+	16, // 4: conclave.access.v1.AccessPreviewRequest.changes:type_name -> conclave.access.v1.AccessChange
+	25, // 5: conclave.access.v1.AccessChange.auth_enable:type_name -> etcdserverpb.AuthEnableRequest
+	26, // 6: conclave.access.v1.AccessChange.auth_disable:type_name -> etcdserverpb.AuthDisableRequest
+	27, // 7: conclave.access.v1.AccessChange.user_add:type_name -> etcdserverpb.AuthUserAddRequest
+	28, // 8: conclave.access.v1.AccessChange.user_delete:type_name -> etcdserverpb.AuthUserDeleteRequest
+	29, // 9: conclave.access.v1.AccessChange.user_change_password:type_name -> etcdserverpb.AuthUserChangePasswordRequest
+	30, // 10: conclave.access.v1.AccessChange.user_grant_role:type_name -> etcdserverpb.AuthUserGrantRoleRequest
+	31, // 11: conclave.access.v1.AccessChange.user_revoke_role:type_name -> etcdserverpb.AuthUserRevokeRoleRequest
+	32, // 12: conclave.access.v1.AccessChange.role_add:type_name -> etcdserverpb.AuthRoleAddRequest
+	33, // 13: conclave.access.v1.AccessChange.role_delete:type_name -> etcdserverpb.AuthRoleDeleteRequest
+	34, // 14: conclave.access.v1.AccessChange.role_grant_permission:type_name -> etcdserverpb.AuthRoleGrantPermissionRequest
+	35, // 15: conclave.access.v1.AccessChange.role_revoke_permission:type_name -> etcdserverpb.AuthRoleRevokePermissionRequest
+	19, // 16: conclave.access.v1.AccessChange.grant_right:type_name -> conclave.access.v1.GrantRightRequest
+	21, // 17: conclave.access.v1.AccessChange.revoke_right:type_name -> conclave.access.v1.RevokeRightRequest
+	36, // 18: conclave.access.v1.AccessChange.login_rule:type_name -> conclave.pki.v1.LoginRuleChange
+	37, // 19: conclave.access.v1.AccessChange.revoke:type_name -> conclave.pki.v1.RevokeRequest
+	38, // 20: conclave.access.v1.AccessChange.revoke_join_token:type_name -> conclave.pki.v1.RevokeJoinTokenRequest
+	18, // 21: conclave.access.v1.AccessPreviewResponse.findings:type_name -> conclave.access.v1.AccessFinding
 	0,  // 22: conclave.access.v1.Access.Check:input_type -> conclave.access.v1.AccessCheckRequest
 	2,  // 23: conclave.access.v1.Access.List:input_type -> conclave.access.v1.AccessListRequest
-	7,  // 24: conclave.access.v1.Access.EmptyPasswords:input_type -> conclave.access.v1.EmptyPasswordsRequest
-	9,  // 25: conclave.access.v1.Access.Watches:input_type -> conclave.access.v1.AccessWatchesRequest
-	11, // 26: conclave.access.v1.Access.Apply:input_type -> conclave.access.v1.AccessApplyRequest
-	13, // 27: conclave.access.v1.Access.Preview:input_type -> conclave.access.v1.AccessPreviewRequest
-	17, // 28: conclave.access.v1.Access.GrantRight:input_type -> conclave.access.v1.GrantRightRequest
-	19, // 29: conclave.access.v1.Access.RevokeRight:input_type -> conclave.access.v1.RevokeRightRequest
-	1,  // 30: conclave.access.v1.Access.Check:output_type -> conclave.access.v1.AccessCheckResponse
-	3,  // 31: conclave.access.v1.Access.List:output_type -> conclave.access.v1.AccessListResponse
-	8,  // 32: conclave.access.v1.Access.EmptyPasswords:output_type -> conclave.access.v1.EmptyPasswordsResponse
-	10, // 33: conclave.access.v1.Access.Watches:output_type -> conclave.access.v1.AccessWatchesResponse
-	12, // 34: conclave.access.v1.Access.Apply:output_type -> conclave.access.v1.AccessApplyResponse
-	15, // 35: conclave.access.v1.Access.Preview:output_type -> conclave.access.v1.AccessPreviewResponse
-	18, // 36: conclave.access.v1.Access.GrantRight:output_type -> conclave.access.v1.GrantRightResponse
-	20, // 37: conclave.access.v1.Access.RevokeRight:output_type -> conclave.access.v1.RevokeRightResponse
-	30, // [30:38] is the sub-list for method output_type
-	22, // [22:30] is the sub-list for method input_type
+	7,  // 24: conclave.access.v1.Access.Explain:input_type -> conclave.access.v1.AccessExplainRequest
+	9,  // 25: conclave.access.v1.Access.EmptyPasswords:input_type -> conclave.access.v1.EmptyPasswordsRequest
+	11, // 26: conclave.access.v1.Access.Watches:input_type -> conclave.access.v1.AccessWatchesRequest
+	13, // 27: conclave.access.v1.Access.Apply:input_type -> conclave.access.v1.AccessApplyRequest
+	15, // 28: conclave.access.v1.Access.Preview:input_type -> conclave.access.v1.AccessPreviewRequest
+	19, // 29: conclave.access.v1.Access.GrantRight:input_type -> conclave.access.v1.GrantRightRequest
+	21, // 30: conclave.access.v1.Access.RevokeRight:input_type -> conclave.access.v1.RevokeRightRequest
+	1,  // 31: conclave.access.v1.Access.Check:output_type -> conclave.access.v1.AccessCheckResponse
+	3,  // 32: conclave.access.v1.Access.List:output_type -> conclave.access.v1.AccessListResponse
+	8,  // 33: conclave.access.v1.Access.Explain:output_type -> conclave.access.v1.AccessExplainResponse
+	10, // 34: conclave.access.v1.Access.EmptyPasswords:output_type -> conclave.access.v1.EmptyPasswordsResponse
+	12, // 35: conclave.access.v1.Access.Watches:output_type -> conclave.access.v1.AccessWatchesResponse
+	14, // 36: conclave.access.v1.Access.Apply:output_type -> conclave.access.v1.AccessApplyResponse
+	17, // 37: conclave.access.v1.Access.Preview:output_type -> conclave.access.v1.AccessPreviewResponse
+	20, // 38: conclave.access.v1.Access.GrantRight:output_type -> conclave.access.v1.GrantRightResponse
+	22, // 39: conclave.access.v1.Access.RevokeRight:output_type -> conclave.access.v1.RevokeRightResponse
+	31, // [31:40] is the sub-list for method output_type
+	22, // [22:31] is the sub-list for method input_type
 	22, // [22:22] is the sub-list for extension type_name
 	22, // [22:22] is the sub-list for extension extendee
 	0,  // [0:22] is the sub-list for field type_name
@@ -1700,7 +1838,7 @@ func file_access_proto_init() {
 		return
 	}
 	file_pki_proto_init()
-	file_access_proto_msgTypes[14].OneofWrappers = []any{
+	file_access_proto_msgTypes[16].OneofWrappers = []any{
 		(*AccessChange_AuthEnable)(nil),
 		(*AccessChange_AuthDisable)(nil),
 		(*AccessChange_UserAdd)(nil),
@@ -1724,7 +1862,7 @@ func file_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_access_proto_rawDesc), len(file_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Access_Check_FullMethodName          = "/conclave.access.v1.Access/Check"
 	Access_List_FullMethodName           = "/conclave.access.v1.Access/List"
+	Access_Explain_FullMethodName        = "/conclave.access.v1.Access/Explain"
 	Access_EmptyPasswords_FullMethodName = "/conclave.access.v1.Access/EmptyPasswords"
 	Access_Watches_FullMethodName        = "/conclave.access.v1.Access/Watches"
 	Access_Apply_FullMethodName          = "/conclave.access.v1.Access/Apply"
@@ -43,6 +44,9 @@ type AccessClient interface {
 	// List returns all users and roles. Where authentication is on, it is for administrators and
 	// users with the right audit.
 	List(ctx context.Context, in *AccessListRequest, opts ...grpc.CallOption) (*AccessListResponse, error)
+	// Explain says whether a user's roles allow reading or writing keys, as conclave auth explain
+	// does. It is for the same callers as List.
+	Explain(ctx context.Context, in *AccessExplainRequest, opts ...grpc.CallOption) (*AccessExplainResponse, error)
 	// EmptyPasswords returns the users whose password is empty, for administrators. It fails while
 	// authentication is off. It works for a few seconds, and the next call continues with the rest.
 	EmptyPasswords(ctx context.Context, in *EmptyPasswordsRequest, opts ...grpc.CallOption) (*EmptyPasswordsResponse, error)
@@ -84,6 +88,16 @@ func (c *accessClient) List(ctx context.Context, in *AccessListRequest, opts ...
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AccessListResponse)
 	err := c.cc.Invoke(ctx, Access_List_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *accessClient) Explain(ctx context.Context, in *AccessExplainRequest, opts ...grpc.CallOption) (*AccessExplainResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AccessExplainResponse)
+	err := c.cc.Invoke(ctx, Access_Explain_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -161,6 +175,9 @@ type AccessServer interface {
 	// List returns all users and roles. Where authentication is on, it is for administrators and
 	// users with the right audit.
 	List(context.Context, *AccessListRequest) (*AccessListResponse, error)
+	// Explain says whether a user's roles allow reading or writing keys, as conclave auth explain
+	// does. It is for the same callers as List.
+	Explain(context.Context, *AccessExplainRequest) (*AccessExplainResponse, error)
 	// EmptyPasswords returns the users whose password is empty, for administrators. It fails while
 	// authentication is off. It works for a few seconds, and the next call continues with the rest.
 	EmptyPasswords(context.Context, *EmptyPasswordsRequest) (*EmptyPasswordsResponse, error)
@@ -193,6 +210,9 @@ func (UnimplementedAccessServer) Check(context.Context, *AccessCheckRequest) (*A
 }
 func (UnimplementedAccessServer) List(context.Context, *AccessListRequest) (*AccessListResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
+}
+func (UnimplementedAccessServer) Explain(context.Context, *AccessExplainRequest) (*AccessExplainResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Explain not implemented")
 }
 func (UnimplementedAccessServer) EmptyPasswords(context.Context, *EmptyPasswordsRequest) (*EmptyPasswordsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method EmptyPasswords not implemented")
@@ -265,6 +285,24 @@ func _Access_List_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AccessServer).List(ctx, req.(*AccessListRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Access_Explain_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AccessExplainRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccessServer).Explain(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Access_Explain_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccessServer).Explain(ctx, req.(*AccessExplainRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -391,6 +429,10 @@ var Access_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "List",
 			Handler:    _Access_List_Handler,
+		},
+		{
+			MethodName: "Explain",
+			Handler:    _Access_Explain_Handler,
 		},
 		{
 			MethodName: "EmptyPasswords",

@@ -3,7 +3,6 @@ package auth
 import (
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/auth/effect"
 	"github.com/conclave-kv/conclave/client"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -59,7 +59,7 @@ func (b *roleCache) explainIssue(user string, r userRoles, req *conclavepb.Issue
 		return term.Escapef("denied: user %s may not %s: %s\n", user, operation, reason), false, nil
 	}
 	if grantedBy == "" {
-		return denied(term.Escapef("none of its roles (%s) has a right that covers it", strings.Join(r.names(), ", ")))
+		return denied(term.Escapef("none of its roles (%s) has a right that covers it", term.JoinNames(r.names())))
 	}
 
 	if req.GetProfile() == "client" && !forSelf {
@@ -128,7 +128,7 @@ func (r userRoles) lacks(target userRoles) string {
 		}
 		for _, p := range (*pb.AuthRoleGetResponse)(target[name]).GetPerm() {
 			if verbs := r.missing(p.GetKey(), p.GetRangeEnd(), p.GetPermType()); len(verbs) > 0 {
-				return term.Escapef("may %s %s (role %s), and %s", verbs[0], permissionText(string(p.GetKey()), string(p.GetRangeEnd())), name, requesterLacksAccess)
+				return term.Escapef("may %s %s (role %s), and %s", verbs[0], effect.SpanOf(p.GetKey(), p.GetRangeEnd()).String(), name, requesterLacksAccess)
 			}
 		}
 	}

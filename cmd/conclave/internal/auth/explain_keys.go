@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/auth/effect"
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
@@ -21,7 +22,7 @@ func (k keyAccess) String() string {
 	if k.write {
 		verb = "write "
 	}
-	return verb + term.Escape(permissionText(k.key, k.end))
+	return verb + term.Escape(effect.SpanOf([]byte(k.key), []byte(k.end)).String())
 }
 
 // grantedBy returns the permissions that allow the access, or nil if it is denied.
@@ -35,24 +36,25 @@ func (k keyAccess) below(key string) bool {
 }
 
 func grantText(p *authpb.Permission) string {
-	return strings.ToLower(p.GetPermType().String()) + " " + permissionText(string(p.GetKey()), string(p.GetRangeEnd()))
+	return strings.ToLower(p.GetPermType().String()) + " " + effect.SpanOf(p.GetKey(), p.GetRangeEnd()).String()
 }
 
 // explainKeys reports, for each required access, which roles grant it or that none does.
 func (r userRoles) explainKeys(user string, needs []keyAccess) (text string, allowed bool) {
 	var b strings.Builder
+	user = term.ShowSpaces(user)
 	allowed = true
 	for _, need := range needs {
 		reasons := need.grantedBy(r)
 		if reasons == nil {
 			allowed = false
-			b.WriteString(term.Escapef("denied: user %s may not %s with its roles (%s)\n", user, need, strings.Join(r.names(), ", ")))
+			b.WriteString(term.Escapef("denied: user %s may not %s with its roles (%s)\n", user, need, term.JoinNames(r.names())))
 			b.WriteString("\t" + r.nearest(need) + "\n")
 			continue
 		}
 		b.WriteString(term.Escapef("allowed: user %s may %s\n", user, need))
 		for _, reason := range reasons {
-			b.WriteString(term.Escapef("\tby role %s: %s\n", reason.Role, grantText(reason.Permission)))
+			b.WriteString(term.Escapef("\tby role %s: %s\n", term.ShowSpaces(reason.Role), grantText(reason.Permission)))
 		}
 	}
 	return b.String(), allowed
@@ -67,7 +69,7 @@ func (r userRoles) nearest(need keyAccess) string {
 		for _, p := range permissions[role] {
 			if score := closeness(p, need); slices.Compare(score, best) > 0 {
 				best = score
-				text = term.Escapef("nearest permission: %s (role %s)", grantText(p), role)
+				text = term.Escapef("nearest permission: %s (role %s)", grantText(p), term.ShowSpaces(role))
 				if len(p.GetRangeEnd()) == 0 && need.below(string(p.GetKey())) {
 					text += ", which is a single key, granted without --prefix"
 				}

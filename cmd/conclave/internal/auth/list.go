@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/auth/effect"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/printing"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
@@ -35,7 +36,7 @@ func userTable(app *cli.App, names []string, details *conclavepb.AccessListRespo
 		} else if u != nil {
 			password = "no"
 		}
-		t.Row(name, password, strings.Join(users[name].GetRoles(), ", "))
+		t.Row(term.ShowSpaces(name), password, term.JoinNames(users[name].GetRoles()))
 	}
 	return printing.Listing(t, `No users. Create one with "`+session.CommandLine(app, "user", "add", "NAME")+`".`)
 }
@@ -61,7 +62,7 @@ func roleTable(app *cli.App, names []string, details *conclavepb.AccessListRespo
 
 	t := term.NewTable(term.Column{Name: "name"}, term.Column{Name: "users", Wrap: true, OmitEmpty: details == nil}, term.Column{Name: "permissions", Wrap: true, OmitEmpty: details == nil})
 	for _, name := range names {
-		t.Row(name, strings.Join(users[name], ", "), strings.Join(access[name], ", "))
+		t.Row(term.ShowSpaces(name), term.JoinNames(users[name]), strings.Join(access[name], ", "))
 	}
 	return printing.Listing(t, `No roles. Create one with "`+session.CommandLine(app, "role", "add", "NAME")+`".`)
 }
@@ -78,14 +79,14 @@ func accessText(p *conclavepb.AccessPermission) string {
 
 	switch key, end := string(p.GetKey()), string(p.GetRangeEnd()); {
 	case end == "":
-		return verb + " " + key
+		return verb + " " + term.ShowSpaces(key)
 	case end == openEnd && key <= "\x00":
 		return verb + " all keys"
 	case end == openEnd:
-		return verb + " from " + key
+		return verb + " from " + term.ShowSpaces(key)
 	case end == clientv3.GetPrefixRangeEnd(key):
-		return verb + " prefix " + key
+		return verb + " prefix " + term.ShowSpaces(key)
 	default:
-		return verb + " " + rangeText(key, end)
+		return verb + " " + effect.SpanOf(p.GetKey(), p.GetRangeEnd()).String()
 	}
 }

@@ -261,7 +261,7 @@ func rangeText(key, end string) string {
 	return "[" + key + ", " + end + ")"
 }
 
-// permissionText formats the key or range of a permission.
+// permissionText writes the key or range of a permission as etcdctl does.
 func permissionText(key, end string) string {
 	if end == "" {
 		return key

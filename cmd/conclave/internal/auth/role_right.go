@@ -113,5 +113,5 @@ func (r userRoles) explainRight(user, right string) (text string, allowed bool) 
 			return term.Escapef("allowed: user %s may %s\n\tby role %s: right %s\n", user, rightActions[right], role, right), true
 		}
 	}
-	return term.Escapef("denied: user %s may not %s with its roles (%s)\n", user, rightActions[right], strings.Join(r.names(), ", ")), false
+	return term.Escapef("denied: user %s may not %s with its roles (%s)\n", user, rightActions[right], term.JoinNames(r.names())), false
 }

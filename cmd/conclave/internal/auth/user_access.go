@@ -98,7 +98,11 @@ func (a *admission) checkBuiltInCA() error {
 		return fmt.Errorf("nothing was changed: cannot issue a certificate: %w", a.before.NoInventory)
 	}
 
-	caller := preview.Caller(a.s, a.cl)
+	return a.checkURI(preview.Caller(a.s, a.cl))
+}
+
+// checkURI refuses a plain name if the caller's own shows that certificates log in by their URI.
+func (a *admission) checkURI(caller effect.Caller) error {
 	if caller.Password || !isURI(caller.User) || isURI(a.user) {
 		return nil
 	}

@@ -1,11 +1,8 @@
 package auth
 
 import (
-	"flag"
 	"strings"
 	"testing"
-
-	"github.com/urfave/cli/v2"
 )
 
 func TestParsePrefixes_misleading(t *testing.T) {
@@ -26,17 +23,7 @@ func TestParsePrefixes_misleading(t *testing.T) {
 		"--readwrite /a/ --read /a/b/ --write /a/b/":  "",
 		"--read /ldap/ou=people,dc=example,dc=local/": "",
 	} {
-		set := flag.NewFlagSet("add", flag.ContinueOnError)
-		for _, f := range accessFlags() {
-			if err := f.Apply(set); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if err := set.Parse(strings.Fields(line)); err != nil {
-			t.Fatal(err)
-		}
-
-		_, err := parsePrefixes(cli.NewContext(cli.NewApp(), set, nil), "")
+		_, err := parsePrefixes(contextOf(t, accessFlags(), strings.Fields(line)), "")
 		if (err == nil) != (refusal == "") || (err != nil && !strings.Contains(err.Error(), refusal)) {
 			t.Errorf("%s: error %v, want %q", line, err, refusal)
 		}

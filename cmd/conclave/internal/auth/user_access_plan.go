@@ -16,6 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/typed"
 	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -23,7 +24,7 @@ import (
 // leaves the user with no role, or only with complete ones. It refuses to give anybody more than the request says,
 // or to add to the access of somebody who has some. credential is the command that would follow the steps, or nil.
 //
-// web/static/clientplan.js has the same rules.
+// web/static/clientplan.js has the same rules, and web/testdata/clientplan.json tests both.
 func (r accessRequest) plan(current *effect.State, credential []string) ([]wanted.Step, error) {
 	if err := r.checkRolesExist(current); err != nil {
 		return nil, err
@@ -134,7 +135,7 @@ func (r accessRequest) checkUser(current *effect.State, steps []wanted.Step, cre
 	var refusal problem.Problem
 	if len(roles) > 0 {
 		access := cmp.Or(current.AccessOf(r.user).String(), "no permissions")
-		refusal = r.exists(fmt.Sprintf("has other access: %s (roles: %s)", access, strings.Join(roles, ", ")))
+		refusal = r.exists(fmt.Sprintf("has other access: %s (roles: %s)", access, term.JoinNames(roles)))
 	} else {
 		refusal = r.exists("has credentials that would gain this access: " + strings.Join(credentials, "; "))
 	}

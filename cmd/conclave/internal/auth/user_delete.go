@@ -92,7 +92,7 @@ func sparedSubjects(s *session.Session, cl *clientv3.Client) []string {
 // planRevocations returns the steps that accompany the deletion of a user. The deletion alone leaves its certificates
 // valid while authentication is disabled, and the join tokens that it created for others at all times.
 //
-// web/static/accesschange.js has the same rules.
+// web/static/clientplan.js has the same rules, and web/testdata/clientplan.json tests both.
 func planRevocations(current *effect.State, user string) (steps []wanted.Step) {
 	if current.NoInventory != nil {
 		return nil

@@ -98,7 +98,7 @@ func grantsInWords(cache *roleCache, roles []string) (permissions, rights []stri
 			return nil, nil, err
 		}
 
-		source := term.Escapef(" (role %s)", name)
+		source := term.Escapef(" (role %s)", term.ShowSpaces(name))
 		if name == auth.Root {
 			permissions = append(permissions, "read and write all keys, and administer the cluster"+source)
 		}

@@ -114,13 +114,13 @@ func whoCanText(q effect.Query, holders []effect.Holder, enforced bool) string {
 	fmt.Fprintf(&b, "%s can %s\n", printing.Count(len(holders), "user"), questionText(q))
 
 	for _, h := range holders {
-		b.WriteString(term.Escapef("user %s%s\n", h.User, extentText(q, h)))
+		b.WriteString(term.Escapef("user %s%s\n", term.ShowSpaces(h.User), extentText(q, h)))
 		for _, g := range h.Grants {
-			b.WriteString(term.Escapef("\tby role %s: %s\n", g.Role, g.Allows()))
+			b.WriteString(term.Escapef("\t%s\n", byRoleText(g)))
 		}
 		for _, issuer := range h.Issuers {
 			for _, g := range issuer.Grants {
-				b.WriteString(term.Escapef("\tuser %s can issue its certificate, by role %s: %s\n", issuer.User, g.Role, g.Allows()))
+				b.WriteString(term.Escapef("\tuser %s can issue its certificate, %s\n", term.ShowSpaces(issuer.User), byRoleText(g)))
 			}
 		}
 		for _, o := range h.Obtained {
@@ -140,6 +140,10 @@ func whoCanText(q effect.Query, holders []effect.Holder, enforced bool) string {
 		}
 	}
 	return b.String()
+}
+
+func byRoleText(g effect.Grant) string {
+	return "by role " + term.ShowSpaces(g.Role) + ": " + g.Allows(effect.Span.String)
 }
 
 func extentText(q effect.Query, h effect.Holder) string {
@@ -194,7 +198,7 @@ func obtainedJSON(obtained []effect.Obtained) []session.Fields {
 
 func grantsJSON(grants []effect.Grant) (list []session.Fields) {
 	for _, g := range grants {
-		list = append(list, session.Fields{"role": g.Role, "allows": term.Escape(g.Allows())})
+		list = append(list, session.Fields{"role": g.Role, "allows": term.Escape(g.Allows(effect.Span.Interval))})
 	}
 	return list
 }
