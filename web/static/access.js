@@ -1,109 +1,161 @@
 // Users and roles: who may do what, and why.
-import {addRole, addUser, allow, changePassword, forbid, giveRoles, grantRight, removeRole, removeUser, revokeRight, typedRange} from './accesschange.js';
+import {
+  addRole, addUser, allow, changePassword, forbid, giveRoles, grantRight, removeRole, removeUser, revokeRight,
+} from './accesschange.js';
+import {accessCheck} from './accesscheck.js';
 import {call} from './api.js';
+import {actionsOf} from './changedialog.js';
 import {icon} from './icons.js';
-import {explain, scopes, shell, spanOf, words} from './ranges.js';
+import {showSpaces} from './names.js';
+import {spanOf, words} from './ranges.js';
+import {refresh} from './refresh.js';
 import {may} from './rights.js';
-import {badge, command, focusMessage, h, notice, pageHeader, quote, sectionHeader, show, showResult, table, visible} from './ui.js';
+import {badge, command, h, pageHeader, patch, sectionHeader, show, table, visible} from './ui.js';
 
-export const id = 'access', title = 'Users and roles';
+export const id = 'access';
+export const title = 'Users and roles';
 export const needs = 'readAccess';
 
-const most = 25; // rows before "Show all"
+const firstRows = 25; // before "Show all"
 
-export function open(main, params, session) {
-  const told = h('div', {'aria-live': 'polite'}), content = h('div', {class: 'stacked'}, h('p', {class: 'empty', role: 'status'}, 'Loading.'));
-  const at = Object.fromEntries(params);
-  const mark = more => { Object.assign(at, more); for (const k in at) if (!at[k]) delete at[k]; session.mark(at); };
-  const ended = new AbortController();
-  const editable = may(session, 'changeAccess');
-  let access = {users: [], roles: []};
+// listSection returns {element, setItems} for a table with a filter. textOf returns the text of an item that the filter searches.
+function listSection({name, head, textOf, cellsOf, addButton, filter, onFilter}) {
+  const count = badge('neutral');
+  const rows = h('div');
+  const search = h('input', {type: 'search', value: filter ?? '', 'aria-label': 'Filter ' + name.toLowerCase(), placeholder: 'Filter'});
+  let items = [];
+  let showsAll = false;
 
-  const load = async () => {
-    const r = await call('conclave/access/list', {}, {signal: ended.signal});
-    await session.known; // the flags of commands
-    access = {users: r.users ?? [], roles: r.roles ?? [], enabled: r.enabled};
+  function showAll() {
+    showsAll = true;
     draw();
-  };
-  // act does something and shows what became of it. A change returns a message, or a message and what is left
-  // to do, or nothing if it was not made.
-  const act = change => async () => {
-    try {
-      const [text, followUp] = [await change()].flat();
-      if (!text) return;
-      show(told, notice('good', text), followUp);
-      await load().catch(session.failed);
-      if (followUp || document.activeElement === document.body) focusMessage(told);
-    } catch (e) {
-      showResult(told, notice('bad', e.message));
-    }
-  };
+  }
 
-  const draw = () => show(content,
-    !access.enabled && [h('p', null, 'Permissions take effect once authentication is enabled. Preview the effect first:'), command('conclave auth enable --dry-run')],
-    question(access, at, mark), users(), roles());
+  function draw() {
+    const found = items.filter(item => visible(textOf(item)).toLowerCase().includes(search.value.toLowerCase()));
+    const listed = showsAll ? found : found.slice(0, firstRows);
+    search.hidden = items.length === 0;
+    patch(count, items.length);
+    patch(rows,
+      table(head, listed.map(item => ({key: item.name, cells: cellsOf(item)})), items.length === 0 ? 'None yet.' : 'No matches.'),
+      listed.length < found.length && h('button', {type: 'button', onclick: showAll}, 'Show all ' + found.length));
+  }
 
-  const users = () => section('Users', 'user', access.users, act(addUser), u => u.name + ' ' + (u.roles ?? []).join(' '), ['User', 'Authentication', 'Roles', ''], u => [
-    h('b', null, u.name), u.password ? 'password or certificate' : 'certificate',
-    (u.roles ?? []).length > 0 ? h('div', {class: 'row'}, u.roles.map(role => badge('neutral name', role))) : h('span', {class: 'empty'}, 'none (no access)'),
-    h('div', {class: 'row'}, button('Roles', 'Edit roles of ' + u.name, () => giveRoles(access, u)),
-      u.password && button('Password', 'Change password of ' + u.name, () => changePassword(u.name)),
-      !(access.enabled && u.name === 'root') && button('Delete', 'Delete user ' + u.name, () => removeUser(u, session), 'bad'))]);
+  function setItems(list) {
+    items = list;
+    draw();
+  }
 
-  const roles = () => section('Roles', 'role', access.roles, act(addRole), r => r.name, ['Role', 'Permissions', 'Users', ''], r => [
-    h('b', null, r.name),
-    r.name === 'root' ? 'full access' : h('ul', {class: 'plain'}, (r.permissions ?? []).map(p => h('li', null,
-      (p.read && p.write ? 'read and write ' : p.read ? 'read ' : 'write ') + words(spanOf(p)), ' ',
-      button('Remove', 'Remove the permission on ' + words(spanOf(p)) + ' from ' + r.name, () => forbid(r, p, session.cluster)))),
-    (r.rights ?? []).map(right => h('li', null, right, ' ',
-      button('Remove', 'Remove the right ' + right + ' from ' + r.name, () => revokeRight(r, right, session.cluster)))),
-    !r.permissions && !r.rights && h('li', {class: 'empty'}, 'none')),
-    access.users.filter(u => (u.roles ?? []).includes(r.name)).length,
-    r.name !== 'root' && h('div', {class: 'row'}, button('Add permission', 'Add a permission to ' + r.name, () => allow(r)),
-      button('Add right', 'Add a right to ' + r.name, () => grantRight(r)),
-      button('Delete', 'Delete role ' + r.name, () => removeRole(r, session.cluster), 'bad'))]);
-
-  const button = (text, label, change, kind = '') => editable &&
-    h('button', {type: 'button', class: 'quiet small ' + kind, 'aria-label': label, onclick: act(change)}, text);
-
-  const section = (name, kind, items, add, textOf, head, row) => {
-    const rows = h('div');
-    let all = false;
-    const search = h('input', {type: 'search', value: at[kind] ?? '', 'aria-label': 'Filter ' + name.toLowerCase(), placeholder: 'Filter', oninput: () => { mark({[kind]: search.value}); fill(); }});
-    const fill = () => {
-      const found = items.filter(i => visible(textOf(i)).toLowerCase().includes(search.value.toLowerCase())), few = all ? found : found.slice(0, most);
-      show(rows, table(head, few.map(row), items.length === 0 ? 'None yet.' : 'No matches.'),
-        few.length < found.length && h('button', {type: 'button', onclick: () => { all = true; fill(); }}, 'Show all ' + found.length));
-    };
-    fill();
-    return h('section', {'aria-label': name}, sectionHeader([name + ' ', badge('neutral', items.length)], items.length > 0 && search,
-      editable && h('button', {type: 'button', class: kind === 'user' ? 'primary' : null, onclick: add}, icon('plus'), 'Add a ' + kind)), rows);
-  };
-
-  show(main, pageHeader(title, 'Who can read and write which keys.'), told, content);
-  load().catch(e => { if (e.name !== 'AbortError') show(content, notice('bad', e.message), h('button', {type: 'button', onclick: () => open(main, params, session)}, 'Try again')); });
-  return () => ended.abort();
+  search.addEventListener('input', () => {
+    onFilter(search.value);
+    draw();
+  });
+  return {element: h('section', {'aria-label': name}, sectionHeader([name + ' ', count], search, addButton), rows), setItems};
 }
 
-// question asks whether a user may do something, as auth explain does.
-function question(access, at, mark) {
-  const user = h('input', {type: 'text', list: 'users', value: at.who ?? '', autocomplete: 'off', spellcheck: 'false', placeholder: 'alice', 'aria-label': 'User'});
-  const verb = h('select', {'aria-label': 'Read or write'}, ['read', 'write'].map(v => h('option', {value: v, selected: at.do === v}, v)));
-  const scope = h('select', {'aria-label': 'Range'}, Object.entries(scopes).map(([v, t]) => h('option', {value: v, selected: (at.scope ?? 'key') === v}, t)));
-  const key = h('input', {type: 'text', class: 'key', value: at.key ?? '', autocomplete: 'off', spellcheck: 'false', placeholder: '/config/x', 'aria-label': 'Key'});
-  const answer = h('div', {'aria-live': 'polite'});
-  const decide = () => {
-    key.hidden = scope.value === 'all';
-    mark({who: user.value, do: verb.value === 'read' ? '' : verb.value, scope: scope.value === 'key' ? '' : scope.value, key: key.value});
-    if (!user.value || !key.value && !key.hidden) return show(answer);
-    const name = access.users.find(u => visible(u.name) === user.value)?.name ?? user.value;
-    const span = typedRange(scope.value, key.value), line = command('conclave auth explain ' + (verb.value === 'read' ? 'get ' : 'put ') + shell(span) + ' --user ' + quote(name));
-    if (!access.users.some(u => u.name === name)) return show(answer, notice('warn', 'No such user: ' + name + '.'), line);
-    const by = explain(access, name, verb.value, span), what = name + (by ? ' can ' : ' cannot ') + verb.value + ' ' + words(span, '');
-    show(answer, by ? notice('good', 'Yes. ' + what + ', through role ' + by.join(' and ') + '.') : notice('warn', 'No. ' + what + '.'), line);
+function userCells(user, access, {button, session}) {
+  const name = showSpaces(user.name);
+  const roles = user.roles?.map(role => badge('neutral name', showSpaces(role)));
+  const isRequired = access.enabled && user.name === 'root';
+  return [
+    h('b', null, name),
+    user.password ? 'password or certificate' : 'certificate',
+    roles ? h('div', {class: 'row'}, roles) : h('span', {class: 'empty'}, 'none (no access)'),
+    h('div', {class: 'row'},
+      button('Roles', 'Edit roles of ' + name, () => giveRoles(user.name)),
+      user.password && button('Password', 'Change password of ' + name, () => changePassword(user.name)),
+      !isRequired && button('Delete', 'Delete user ' + name, () => removeUser(user, session), 'bad')),
+  ];
+}
+
+function roleCells(role, access, {button, session}) {
+  const name = showSpaces(role.name);
+  const holders = access.users.filter(user => user.roles?.includes(role.name)).length;
+  if (role.name === 'root') return [h('b', null, name), 'full access', holders, null];
+
+  const permissionItem = permission => {
+    const verbs = [permission.read && 'read', permission.write && 'write'].filter(Boolean).join(' and ');
+    const keys = words(spanOf(permission));
+    return h('li', null, `${verbs} ${keys} `,
+      button('Remove', `Remove the permission on ${keys} from ${name}`, () => forbid(role, permission, session)));
   };
-  const form = h('form', {class: 'row filters', oninput: decide, onsubmit: e => { e.preventDefault(); decide(); }}, h('span', null, 'Can'), user, verb, scope, key,
-    h('datalist', {id: 'users'}, access.users.slice(0, 1000).map(u => h('option', {value: visible(u.name)}))));
-  decide();
-  return h('section', {class: 'card', 'aria-label': 'Check access'}, h('h2', null, 'Check access'), form, answer);
+  const rightItem = right => h('li', null, right, ' ',
+    button('Remove', `Remove the right ${right} from ${name}`, () => revokeRight(role, right, session)));
+
+  return [
+    h('b', null, name),
+    h('ul', {class: 'plain'},
+      role.permissions?.map(permissionItem),
+      role.rights?.map(rightItem),
+      !role.permissions && !role.rights && h('li', {class: 'empty'}, 'none')),
+    holders,
+    h('div', {class: 'row'},
+      button('Add permission', 'Add a permission to ' + name, () => allow(role)),
+      button('Add right', 'Add a right to ' + name, () => grantRight(role)),
+      button('Delete', 'Delete role ' + name, () => removeRole(role, session), 'bad')),
+  ];
+}
+
+const unenforcedNote = () => [
+  h('p', null, 'Permissions take effect once authentication is enabled. Preview the effect first:'),
+  command('conclave auth enable --dry-run'),
+];
+
+export function open(main, params, session) {
+  const ended = new AbortController();
+  const told = h('div', {'aria-live': 'polite'});
+  const content = h('div', {class: 'stacked'});
+  const at = Object.fromEntries(params);
+  let access;
+  let check;
+
+  function mark(changed) {
+    Object.assign(at, changed);
+    session.mark(Object.fromEntries(Object.entries(at).filter(([, value]) => value)));
+  }
+
+  const editable = may(session, 'changeAccess');
+  const act = actionsOf(told, () => Promise.all([page.now(), check.again()]));
+  const button = (text, label, action, kind = '') => editable &&
+    h('button', {type: 'button', class: 'quiet small ' + kind, 'aria-label': label, onclick: act(action)}, text);
+  const addButton = (text, action, kind) => editable &&
+    h('button', {type: 'button', class: kind, onclick: act(action)}, icon('plus'), text);
+
+  const users = listSection({
+    name: 'Users',
+    head: ['User', 'Authentication', 'Roles', ''],
+    textOf: user => [user.name, ...user.roles ?? []].map(showSpaces).join(' '),
+    cellsOf: user => userCells(user, access, {button, session}),
+    addButton: addButton('Add a user', addUser, 'primary'),
+    filter: at.user,
+    onFilter: user => mark({user}),
+  });
+  const roles = listSection({
+    name: 'Roles',
+    head: ['Role', 'Permissions', 'Users', ''],
+    textOf: role => showSpaces(role.name),
+    cellsOf: role => roleCells(role, access, {button, session}),
+    addButton: addButton('Add a role', addRole),
+    filter: at.role,
+    onFilter: role => mark({role}),
+  });
+
+  async function load(signal) {
+    const list = await call('conclave/access/list', {}, {signal});
+    await session.known; // the flags of commands
+    return {users: [], roles: [], ...list};
+  }
+
+  function draw(list) {
+    access = list;
+    check ??= accessCheck(at, mark, ended.signal);
+    check.setUsers(access.users);
+    users.setItems(access.users);
+    roles.setItems(access.roles);
+    patch(content, !access.enabled && unenforcedNote(), check.element, users.element, roles.element);
+  }
+
+  const page = refresh({signal: ended.signal, load, draw, interval: 5000});
+  show(main, pageHeader(title, 'Who can read and write which keys.'), told, page.status, content);
+  return () => ended.abort();
 }

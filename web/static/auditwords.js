@@ -53,6 +53,7 @@ export const actions = {
   'Access/Apply': previewable('apply a file of users and roles', 'the changes in a file of users and roles'),
   'Access/Check': 'check permissions',
   'Access/EmptyPasswords': 'check for empty passwords',
+  'Access/Explain': 'check the access of a user',
   'Access/List': 'list the users and roles',
   'Access/Preview': 'preview a change of access',
   'Access/Watches': 'list the watches',

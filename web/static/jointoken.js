@@ -15,7 +15,8 @@ export function goQuote(bytes) {
   let quoted = '';
   for (let i = 0; i < bytes.length;) {
     const size = bytes[i] < 0x80 ? 1 : bytes[i] < 0xe0 ? 2 : bytes[i] < 0xf0 ? 3 : 4;
-    const character = textOf(bytes.subarray(i, i + size)), code = character?.codePointAt(0);
+    const character = textOf(bytes.subarray(i, i + size));
+    const code = character?.codePointAt(0);
     if (character === null) quoted += '\\x' + hex([bytes[i]]);
     else if (character in goEscapes) quoted += goEscapes[character];
     else if (/[\p{L}\p{M}\p{N}\p{P}\p{S} ]/u.test(character)) quoted += character;
@@ -47,13 +48,13 @@ async function tokenFile(seed, {token, trust_domain: domain, ca_keys: encodedKey
   ].join('\n');
 }
 
-// newKey returns the key of a token. Not every browser can generate one, so call it before any change.
+// newKey returns the key of a token, or null if the browser cannot generate one.
 export async function newKey() {
   let pair;
   try {
     pair = await crypto.subtle.generateKey('Ed25519', true, ['sign', 'verify']);
   } catch {
-    throw new Error('This browser cannot generate the key of a token here. Run the command instead.');
+    return null;
   }
   const {d: seed, x: publicKey} = await crypto.subtle.exportKey('jwk', pair.privateKey);
   const fromJWK = text => decode(text.replaceAll('-', '+').replaceAll('_', '/'));
@@ -62,6 +63,7 @@ export async function newKey() {
 
 // createToken registers a new token, and returns it with the content of its file.
 export async function createToken({seed, publicKey}, user, seconds) {
-  const response = await call('conclave/join-tokens/create', {key: encode(publicKey), user, lifetime_seconds: seconds});
+  const response = await call('conclave/join-tokens/create', {key: encode(publicKey), user, lifetime_seconds: seconds},
+    {signal: AbortSignal.timeout(30000)});
   return {token: response.token, file: await tokenFile(seed, response)};
 }

@@ -8,9 +8,12 @@ const lifetimeOf = (c, days) => Number(c.issued ?? 0) ? c.not_after - c.issued :
 
 export const expired = c => Number(c.not_after) <= now();
 
-// Deleting a user revokes the certificates from its logins. Its other certificates can still connect.
+// Deleting a user revokes the certificates from its logins. Its other certificates can still connect, but identify nobody.
 export const revoked = c => Boolean(c.revoked || c.nameless && c.login_rule);
-export const valid = c => !revoked(c) && !c.rejected && !expired(c);
+export const valid = c => !c.revoked && !c.nameless && !c.rejected && !expired(c);
+
+// usable tells whether a join token can still be used.
+export const usable = token => !token.used && !token.revoked && !expired(token);
 
 // due tells whether a client's certificate needs attention. The members decide that if they can see its use. For
 // a server's certificate, only the dates are known.
@@ -31,7 +34,7 @@ export const memberID = id => BigInt(id).toString(16);
 export function renewals(session, signal, loaded) {
   let asked = '', issued = [];
   const load = async () => {
-    const {certificates = []} = await call('conclave/certificates/list', {}, {signal, prompt: false});
+    const {certificates = []} = await call('conclave/certificates/list', {}, {signal});
     issued = certificates.filter(c => Number(c.member));
     loaded();
   };

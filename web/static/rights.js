@@ -1,6 +1,7 @@
 // What the user may do, so that the pages offer nothing else. The member decides: this is only for the page.
 import {call} from './api.js';
 import {fromBase64} from './keyname.js';
+import {covers, rawSpan} from './ranges.js';
 
 // Grants are what a user's roles give. all stands for the role root, and for a cluster without authentication.
 export const noGrants = {all: false, rights: [], permissions: []};
@@ -41,8 +42,10 @@ export async function rightsOf(session) {
   if (grants.all) return {may: () => true, any: () => true, readable: null};
 
   const ranges = grants.permissions.map(p => ({kind: p.permType ?? 'READ', key: fromBase64(p.key), end: fromBase64(p.range_end)}));
-  const covers = (p, key, end) => !p.end ? !end && p.key === key :
-    (p.key === '\0' || key >= p.key) && (p.end === '\0' || (end ? end !== '\0' && end <= p.end : key < p.end));
   const fits = kind => ranges.filter(p => p.kind === kind || p.kind === 'READWRITE');
-  return {may: (kind, key, end) => fits(kind).some(p => covers(p, key, end)), any: kind => fits(kind).length > 0, readable: fits('READ')};
+  return {
+    may: (kind, key, end) => covers(fits(kind).map(p => rawSpan(p.key, p.end)), rawSpan(key, end)),
+    any: kind => fits(kind).length > 0,
+    readable: fits('READ'),
+  };
 }

@@ -28,7 +28,7 @@ func TestAccess_deletedRoleTellsWhoLosesWhat(t *testing.T) {
 	p.awaitText("alice can read /config/x, through role readers")
 
 	p.click("button", "delete role readers")
-	p.awaitText("user alice: loses read on [/config/, /config0)", "conclave --endpoints "+m.url+" role delete readers")
+	p.awaitText("user alice: loses read on keys under /config/", "conclave --endpoints "+m.url+" role delete readers")
 	if !eval[bool](p, `document.querySelector('dialog [type=submit]').disabled`) {
 		t.Error("the role can be deleted without typing the cluster's name")
 	}

@@ -123,7 +123,7 @@ func TestEffect_credentialsOfDeletedUser(t *testing.T) {
 	}
 }
 
-// "Check access" is evaluated in the browser, so its result is compared with the command's.
+// "Check access" gives the answer of the command that it shows.
 func TestAccess_checkAgreesWithExplain(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.withReaders()

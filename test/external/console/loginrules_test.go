@@ -116,8 +116,8 @@ func TestLoginRules_manyCertificates(t *testing.T) {
 	p.callOn("combobox", "^login rule$", `function() { this.selectedIndex = 1; this.dispatchEvent(new Event('change')); }`)
 	p.awaitText("alice", "valid (1)")
 
-	if n := eval[int](p, `lists`); n != 1 {
-		t.Errorf("the page requested the list %d times", n)
+	if n, refreshes := eval[int](p, `lists`), eval[int](p, `Math.floor(performance.now() / 10000)`); n > 1+refreshes {
+		t.Errorf("the page requested the list %d times, but it is refreshed only every 10 seconds", n)
 	}
 	p.assertNoErrors()
 }
