@@ -12,11 +12,6 @@ export const id = 'audit', title = 'Audit log';
 export const needs = 'readAccess';
 
 const head = ['Time', 'Event', 'Client', 'Member'];
-
-// Both in milliseconds. A search waits up to 5 seconds for a member.
-const interval = 5000;
-const slowAfter = 8000;
-
 // What people look for: kinds of change, or else a part of the method's name.
 const methods = {
   '': 'all operations', 'put,delete': 'changes of keys', put: 'puts', delete: 'deletions', access: 'changes of access', 'KV/': 'all requests for keys',
@@ -203,7 +198,7 @@ export function open(main, params, session) {
   const description = ['Who did what, newest first. Allowed reads are logged only with ', h('code', null, '--audit-level all'), '.'];
 
   startSearch();
-  const page = refresh({signal: closed.signal, interval, slowAfter, load, draw, stale});
+  const page = refresh({signal: closed.signal, interval: 5000, load, draw, stale});
   show(main, pageHeader(title, description), form, page.status, told, records);
   return () => closed.abort();
 }

@@ -114,10 +114,10 @@ function pager({offset, total}, turnTo) {
   const end = Math.min(offset + pageSize, total);
   const current = offset / pageSize;
   const button = (text, target, disabled) => h('button', {type: 'button', disabled, onclick: () => turnTo(target)}, text);
-  return h('div', {class: 'row more-rows'},
+  return h('div', {class: 'row'},
+    h('span', {class: 'hint', role: 'status'}, `${number(offset + 1)} to ${number(end)} of ${countOf(total, 'lease')}`),
     button('Previous', current - 1, offset === 0),
-    button('Next', current + 1, end === total),
-    h('span', {class: 'hint', role: 'status'}, `${number(offset + 1)} to ${number(end)} of ${countOf(total, 'lease')}`));
+    button('Next', current + 1, end === total));
 }
 
 function leaseSection(data, revoke, turnTo) {
@@ -126,9 +126,8 @@ function leaseSection(data, revoke, turnTo) {
   const none = isPaged ? 'The leases on this page have expired.' : 'There are no leases. A key attached to a lease is deleted when the lease expires.';
 
   return h('section', {class: 'stacked', 'aria-label': 'Leases'},
-    sectionHeader('Leases'),
-    table(['Lease', 'Remaining TTL', 'Granted TTL', 'Keys', ''], rows, none),
-    isPaged && pager(data, turnTo));
+    sectionHeader('Leases', isPaged && pager(data, turnTo)),
+    table(['Lease', 'Remaining TTL', 'Granted TTL', 'Keys', ''], rows, none));
 }
 
 function revocationEffect({id, keys}) {

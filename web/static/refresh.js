@@ -4,6 +4,8 @@ import {now} from './clock.js';
 import {h, notice, patch, withCode} from './ui.js';
 
 // All in milliseconds.
+const slowAfter = 4000; // a load that takes this much longer than the previous one makes the page stale
+const maxUsualDuration = 6000; // a load that took longer has hung, and is no measure for the next
 const abandonAfter = 30000; // a load that takes longer is started again
 const retryInterval = 2000; // the longest pause after a failure
 const resumeGrace = 300; // for the first load after the tab was hidden, when the page is already out of date
@@ -29,15 +31,15 @@ function staleNotice(loadedAt, reason) {
 //   draw(data)     shows the data, with patch. It is never called with data that a later load has overtaken.
 //   stale(reason)  is optional. It is called when the page stops being current, to withdraw what must not be shown then.
 //   interval       is the pause in milliseconds.
-//   slowAfter      is how long a load may take until the page is stale.
 // It returns:
 //   status  an element that says "Loading.", nothing, or why the page is not current. Then its later siblings are dimmed.
 //   now()   loads at once, as after an action or a change of a filter. It resolves when the page shows the result or the failure.
-export function refresh({signal = new AbortController().signal, load, draw, stale, interval = 3000, slowAfter = 4000}) {
+export function refresh({signal = new AbortController().signal, load, draw, stale, interval = 3000}) {
   const status = h('div', {class: 'freshness'}, h('p', {class: 'empty', role: 'status'}, 'Loading.'));
   const waiting = [];
   let attempt = new AbortController();
   let loadedAt = 0;
+  let lastDuration = 0; // over a slow connection, every load is slow
   let timer;
 
   function markStale(reason) {
@@ -65,7 +67,7 @@ export function refresh({signal = new AbortController().signal, load, draw, stal
     clearTimeout(timer);
   }
 
-  async function run(patience = slowAfter) {
+  async function run(patience = lastDuration + slowAfter) {
     cancel();
     if (signal.aborted || document.hidden) {
       release();
@@ -74,11 +76,13 @@ export function refresh({signal = new AbortController().signal, load, draw, stal
 
     attempt = new AbortController();
     const canceled = attempt.signal;
+    const startedAt = performance.now();
     let pause = interval;
     timer = setTimeout(markSlow, patience);
     try {
       const data = await load(AbortSignal.any([canceled, AbortSignal.timeout(abandonAfter)]));
       if (canceled.aborted) return;
+      lastDuration = Math.min(performance.now() - startedAt, maxUsualDuration);
       draw(data);
       markCurrent();
     } catch (error) {
@@ -94,7 +98,8 @@ export function refresh({signal = new AbortController().signal, load, draw, stal
 
   function resume() {
     const isOutOfDate = loadedAt > 0 && now() - loadedAt > interval + slowAfter;
-    run(isOutOfDate ? resumeGrace : slowAfter);
+    if (isOutOfDate) run(resumeGrace);
+    else run();
   }
 
   document.addEventListener('visibilitychange', resume, {signal});

@@ -60,7 +60,6 @@ func TestLeases_lockBeyondTheFirstPage(t *testing.T) {
 	if strings.Contains(p.text(), "No lock is held") {
 		t.Errorf("the page says that no lock is held:\n%s", p.text())
 	}
-	p.reviewScreenshots("leases-incomplete")
 
 	p.fill("searchbox", "name prefix", "nigh")
 	p.awaitText("nightly")

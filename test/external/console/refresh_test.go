@@ -93,7 +93,6 @@ func TestRefresh_leasesWithoutQuorum(t *testing.T) {
 		return true;
 	})`)
 	p.awaitText("not updated since")
-	p.reviewScreenshots("leases-stale")
 	if eval[bool](p, `window.blamed === true`) {
 		t.Error("the page has said that the member is not responding")
 	}
@@ -111,14 +110,16 @@ func TestRefresh_errorEndsWithRecovery(t *testing.T) {
 		return fails ? Promise.resolve(new Response('{"code": 14, "message": "out of order"}', {status: 503})) : original(...request);
 	}`
 
-	for _, view := range []string{"cluster", "leases", "backups", "audit"} {
-		p := sharedBrowser(t).openWithScript(t, failWhileBroken, m.url+"/console/#"+view)
-		p.awaitText("cannot load this page. out of order", "cluster unknown")
+	p := sharedBrowser(t).openWithScript(t, failWhileBroken, m.url+"/console/#keys")
+	p.awaitText("cluster unknown")
+	for _, view := range []string{"backups", "leases", "audit", "cluster"} {
+		eval[string](p, `broken = true; location.hash = '`+view+`'`)
+		p.awaitText("cannot load this page. out of order")
 		eval[bool](p, `broken = false`)
 		p.awaitNoText("out of order")
-		p.awaitText("cluster healthy")
-		p.assertNoErrors()
 	}
+	p.awaitText("cluster healthy")
+	p.assertNoErrors()
 }
 
 func TestRefresh_onlyWhileShown(t *testing.T) {
@@ -156,7 +157,6 @@ func TestRefresh_auditLog(t *testing.T) {
 
 	m.set("/app/second", "1")
 	p.awaitText("there are newer records", `"rpc": `)
-	p.reviewScreenshots("audit-newer")
 	p.click("button", "^show newer records$")
 	p.awaitText("/app/second")
 	p.awaitNoText("There are newer records")
