@@ -1,6 +1,6 @@
 // The audit logs of all members: who requested what, and how that was decided. `conclave audit search` uses the same search.
 import {advance, idOf, isRunning, newSearch} from './auditsearch.js';
-import {describe} from './auditwords.js';
+import {describe, namedWrites} from './auditwords.js';
 import {now} from './clock.js';
 import {icon} from './icons.js';
 import {rangeOf, scopes, spanOf, words} from './ranges.js';
@@ -27,6 +27,7 @@ const aboutLimits = 'For changes to the permissions of a role, search for the ro
 
 // changesOf lists the changes of a transaction that match the search, or else its operations, without the branch that did not run.
 function changesOf(r, changes) {
+  if (namedWrites(r).length === 1) return null; // the sentence says it all
   const skipped = {true: 'else', false: 'then'}[r.succeeded];
   const ops = r.ops && changes?.length ? changes.map(c => ({...c, op: c.kind})) :
     (r.ops ?? []).filter(o => o.op !== 'compare' && o.in?.split('/')[0] !== skipped);

@@ -7,6 +7,31 @@ const byAction = phrases => r => Object.hasOwn(phrases, r.action) && phrases[r.a
 // Up to version 0.6.0, a record does not say whether the request was only a preview.
 const previewable = (done, noun) => r => r.dry_run === false ? done : (r.dry_run ? 'preview ' : 'request ') + noun;
 
+// writesOf returns the puts and deletes of a branch of a transaction, or null if the record does not tell which of them ran.
+function writesOf(r, branch) {
+  const writes = (r.ops ?? []).filter(o => (o.op === 'put' || o.op === 'delete') && o.in.startsWith(branch));
+  const truncated = r.more_ops > 0 && r.more_writes !== 0;
+  return truncated || writes.some(o => o.in !== branch) ? null : writes;
+}
+
+// namedWrites returns the writes that the sentence of a transaction names: those that ran, or else those that it attempted.
+export function namedWrites(r) {
+  if (r.decision === 'allowed' && r.succeeded === undefined) return [];
+  const otherwise = writesOf(r, 'else');
+  if (r.succeeded === false && otherwise?.length !== 0) return otherwise ?? [];
+  return writesOf(r, 'then') ?? [];
+}
+
+// conditionFailed tells whether a transaction wrote nothing because of its compares.
+const conditionFailed = r => r.succeeded === false && namedWrites(r)[0]?.in === 'then';
+
+function transactionPhrase(r) {
+  const kinds = new Set(namedWrites(r).map(o => o.op));
+  if (kinds.size === 0) return 'run a transaction';
+  const verb = kinds.size > 1 ? 'change' : {put: 'write', delete: 'delete'}[[...kinds][0]];
+  return verb + ' {writes}' + (conditionFailed(r) ? ', but the condition of the transaction was not met' : '');
+}
+
 // actions has a phrase for each method, or a function that returns the phrase for a record. A phrase begins with
 // a verb. {field} stands for a field of the record, and a part in brackets is left out if the record lacks its field.
 export const actions = {
@@ -14,7 +39,7 @@ export const actions = {
   'KV/RangeStream': 'read {keys}',
   'KV/Put': 'write {keys}[ with lease {lease}]',
   'KV/DeleteRange': r => r.deleted === 0 ? 'find nothing to delete at {keys}' : 'delete {keys}',
-  'KV/Txn': 'run a transaction',
+  'KV/Txn': transactionPhrase,
   'KV/Compact': 'compact the history[ up to revision {compact_revision}]',
   'Watch/Watch': 'watch {keys}',
 
@@ -144,9 +169,18 @@ const background = ['seq', 'time', 'member', 'user', 'proof', 'auth', 'remote', 
 
 const textOf = (r, field) => field === 'lease' || field === 'granted' ? BigInt(r[field]).toString(16) : [r[field]].flat().join(', ');
 
+const keysOf = range => h('span', {class: 'key'}, words(spanOf({key: '', ...range}), ''));
+
+// listOf names the keys of the first few writes.
+function listOf(writes) {
+  const named = writes.slice(0, 3).map((write, i) => [i > 0 && ', ', keysOf(write)]);
+  return [named, writes.length > named.length && ` and ${writes.length - named.length} more`];
+}
+
 // valueOf returns a field in an element of its own, so that a name cannot pass for a part of the sentence.
 function valueOf(r, field, members) {
-  if (field === 'keys') return h('span', {class: 'key'}, words(spanOf({key: '', ...r}), ''));
+  if (field === 'keys') return keysOf(r);
+  if (field === 'writes') return listOf(namedWrites(r));
   if (field === 'memberID') return h('b', null, r.name ?? members.find(m => BigInt('0x' + m.id).toString(16) === r.id)?.name ?? r.id);
   if (field === 'permission') return permissions[r.permission] ?? 'access';
   return r[field] === undefined ? h('i', null, 'without a name') : h('b', null, textOf(r, field));
@@ -166,7 +200,7 @@ export function describe(r, member, members) {
   const action = Object.hasOwn(actions, method) && actions[method];
   const phrase = (typeof action === 'function' ? action(r) : action) || 'send the request {rpc}';
   const template = r.event ? events[r.event] ?? 'The audit log recorded {event}.' :
-    ' ' + (r.decision === 'allowed' ? pastTense(phrase) : 'tried to ' + phrase) + '.';
+    ' ' + (r.decision === 'allowed' && !conditionFailed(r) ? pastTense(phrase) : 'tried to ' + phrase) + '.';
 
   const parts = template.replace(/\[(.*?\{(\w+)\}.*?)\]/g, (_, part, field) => (r[field] ?? '') === '' ? '' : part).split(/\{(\w+)\}/);
   const told = new Set([...background, ...parts.filter((_, i) => i % 2), ...parts.includes('memberID') ? ['name'] : []]);

@@ -63,6 +63,10 @@ func TestAuditLog_sentences(t *testing.T) {
 	}
 
 	const bob = `user: 'bob', remote: '192.0.2.1:5', `
+	txn := func(fields string, ops ...string) string { // an operation is "KIND BRANCH KEY"
+		list := toJSON(t, ops) + `.map(o => o.split(' ')).map(([op, branch, key]) => ({op, in: branch, key: btoa(key)}))`
+		return bob + `rpc: '/etcdserverpb.KV/Txn', ops: ` + list + `, ` + fields
+	}
 	for record, want := range map[string]string{
 		`rpc: '/conclave.Member/Autopilot', action: 'remove', id: 'b', name: 'm4'`:     "Autopilot removed member m4.",
 		`rpc: '/conclave.Member/CompactEarly', compact_revision: 7`:                    "Member m1 compacted the history up to revision 7.",
@@ -73,6 +77,13 @@ func TestAuditLog_sentences(t *testing.T) {
 		bob + `rpc: '/etcdserverpb.Auth/UserAdd', name: '<i>{role}[x]'`:                "bob added user <i>{role}[x].",
 		bob + `rpc: '/conclave.pki.v1.PKI/CreateJoinToken', name: 'm4', peer_urls: []`: "bob created a join token for member m4.",
 		bob + `rpc: 'constructor'`:                                                     "bob sent the request constructor.",
+
+		txn(`succeeded: true`, "put then a", "delete then b", "put then c", "put then d"): "bob changed a, b, c and 1 more.",
+		txn(`succeeded: false`, "put then a", "delete else b"):                            "bob deleted b.",
+		txn(`decision: 'denied'`, "delete then a"):                                        "bob tried to delete a.",
+		txn(`succeeded: true`, "range then a", "put else b"):                              "bob ran a transaction.",
+		txn(`succeeded: true`, "put then a", "delete then/else b"):                        "bob ran a transaction.",
+		txn(`succeeded: true, more_ops: 1, more_writes: 1`, "put then a"):                 "bob ran a transaction.",
 	} {
 		got := eval[string](p, `Promise.all([import('./auditwords.js'), import('./ui.js')]).then(([{describe}, {h}]) =>
 			h('p', null, describe({decision: 'allowed', `+record+`}, 'm1', []).sentence).textContent)`)
