@@ -1,16 +1,13 @@
 // The editors for the value of a key and for a new key. A write succeeds only if the key is unchanged since it was
 // read; otherwise the editor shows both values, and the user decides.
 import {call, decode} from './api.js';
-import {put} from './changes.js';
+import {isLeaseGone, leaseText, put} from './changes.js';
 import {difference} from './difference.js';
 import {newKey} from './keydrafts.js';
-import {spell, unspell} from './keyname.js';
+import {nameField} from './keyinput.js';
 import {revisionAndTime} from './timeline.js';
 import {dialog, h, notice, show} from './ui.js';
 import {valueField} from './valuefield.js';
-import {comparable} from './valueforms.js';
-
-const comparedSize = 262144;
 
 const button = (text, onclick, kind) => h('button', {type: 'button', class: kind, onclick}, text);
 
@@ -28,9 +25,9 @@ function confirmed(title, text, action) {
 }
 
 // createEditor builds what both editors share, and adds the editor to drafts until it is closed. The function
-// options.write(value) stores a value that has passed the checks.
+// options.write(value) stores a value that has passed the checks; editor.save(write) uses another one instead.
 function createEditor(drafts, key, options) {
-  const field = valueField(options.value, showError);
+  const field = valueField(options.value, edited);
   const errorBox = h('div', {class: 'editor-error'});
   const messages = h('div', {'aria-live': 'polite'});
   const submit = h('button', {type: 'submit', class: 'primary'}, options.action);
@@ -43,9 +40,10 @@ function createEditor(drafts, key, options) {
     errorBox,
     h('div', {class: 'row'}, submit, button('Cancel', cancel), storeInvalid, hint),
   );
+  let pendingWrite = options.write; // what the user has asked for, while invalid JSON awaits confirmation
   const onsubmit = event => {
     event.preventDefault();
-    save();
+    return save();
   };
   const editor = {
     form: h('form', {class: 'edit', onsubmit}, options.before, field.box, options.after, messages, footer),
@@ -62,6 +60,13 @@ function createEditor(drafts, key, options) {
     save,
   };
 
+  // edited withdraws the last report, whose comparison and buttons are about the previous text.
+  function edited() {
+    pendingWrite = options.write;
+    show(messages);
+    showError();
+  }
+
   // showError updates the message while the user types. Only a refused save is announced as an alert.
   function showError(refused = false) {
     const error = field.error();
@@ -71,24 +76,25 @@ function createEditor(drafts, key, options) {
     return error;
   }
 
-  async function save() {
+  async function save(write = options.write) {
     const error = showError(true);
-    if (!error) return write();
+    pendingWrite = write;
+    if (!error) return store();
     field.reveal(error);
     footer.scrollIntoView({block: 'nearest'});
   }
 
   async function saveInvalid() {
     const warning = field.error().message + ' Programs that read this key as JSON will fail.';
-    if (await confirmed('Store invalid JSON?', warning, 'Store invalid JSON')) await write();
+    if (await confirmed('Store invalid JSON?', warning, 'Store invalid JSON')) await store();
   }
 
-  async function write() {
+  async function store() {
     if (editor.form.inert) return;
     const focused = document.activeElement;
     editor.form.inert = true; // text that is typed during the request would be lost
     try {
-      await options.write(field.value());
+      await pendingWrite(field.value());
     } catch (error) {
       editor.report(notice('bad', error.message));
     }
@@ -111,40 +117,59 @@ function createEditor(drafts, key, options) {
 
 // valueEditor edits a key that was read as kv. Its onClose gets the revision of the change, or null.
 export function valueEditor(drafts, key, kv) {
-  let expected = Number(kv.mod_revision);
-  let overwriting = false;
+  let {lease} = kv; // as last seen
   const editor = createEditor(drafts, key, {
     value: decode(kv.value),
     action: 'Save',
     hint: 'Saved only if no other client has changed the key.',
-    async write(value) {
-      if (!editor.modified() && !overwriting) {
-        return editor.report(notice('info', 'The value is unchanged: there is nothing to save.'));
-      }
-      const result = await put(key, value, expected);
-      if (result.done) editor.close(result.revision);
-      else showConflict(result.kv, value);
+    write(value) {
+      if (editor.modified()) return replace(kv, value);
+      editor.report(notice('info', 'The value is unchanged: there is nothing to save.'));
     },
   });
 
-  function showConflict(theirs, mine) {
-    const overwrite = () => {
-      expected = Number(theirs?.mod_revision ?? 0);
-      overwriting = true;
-      editor.save();
-    };
-    const cause = theirs ? ['changed this key at ', revisionAndTime(theirs.mod_revision)] : 'deleted this key';
+  // replace writes a value in place of seen, which is null for a deleted key.
+  async function replace(seen, value, newLease) {
+    const result = await put(key, value, seen, newLease);
+    if (result.done) editor.close(result.revision);
+    else if (result.kv) showChanged(result.kv, value);
+    else showDeleted();
+  }
+
+  function offer(action, write, alternative) {
+    return h('div', {class: 'row'}, button(action, () => editor.save(write)), button(alternative, () => editor.close(null)));
+  }
+
+  function showChanged(theirs, mine) {
+    lease = theirs.lease;
     editor.report(
-      notice('warn', 'Another client ', cause, '. Your change was not saved.'),
-      theirs && h('h3', null, 'Changes from their value to yours'),
-      theirs && difference(comparable(decode(theirs.value), comparedSize), comparable(mine, comparedSize)),
-      h(
-        'div',
-        {class: 'row'},
-        button(theirs ? 'Overwrite with mine' : 'Recreate key', overwrite),
-        button(theirs ? 'Keep theirs' : 'Leave it deleted', () => editor.close(null)),
-      ),
+      notice('warn', 'Another client changed this key at ', revisionAndTime(theirs.mod_revision), '. Your change was not saved.'),
+      h('h3', null, 'Changes from their value to yours'),
+      difference(decode(theirs.value), mine),
+      offer('Overwrite with mine', value => replace(theirs, value), 'Keep theirs'),
     );
+  }
+
+  function showDeleted() {
+    editor.report(
+      notice('warn', 'This key has been deleted. Your change was not saved.'),
+      lease && h('p', null, `The key will be recreated with its lease ${leaseText(lease)}.`),
+      offer('Recreate key', recreate, 'Leave it deleted'),
+    );
+  }
+
+  // recreate keeps the lease. Without it, a lock or registration would never expire.
+  async function recreate(value) {
+    try {
+      await replace(null, value, lease);
+    } catch (error) {
+      if (!isLeaseGone(error)) throw error;
+      editor.report(
+        notice('warn', `The key was not recreated, because its lease ${leaseText(lease)} has expired or was revoked.`),
+        h('p', null, 'Without a lease, the key will never expire.'),
+        offer('Recreate without a lease', latest => replace(null, latest), 'Leave it deleted'),
+      );
+    }
   }
 
   return editor;
@@ -163,15 +188,7 @@ async function leaseFor(expiry, text) {
 
 // newKeyEditor creates a key whose name starts with prefix. Its onClose gets the key, or null.
 export function newKeyEditor(drafts, prefix) {
-  const name = h('input', {
-    type: 'text',
-    class: 'key',
-    value: spell(prefix),
-    required: true,
-    spellcheck: 'false',
-    autocapitalize: 'off',
-    autocomplete: 'off',
-  });
+  const name = nameField(prefix);
   const detail = h('input', {type: 'text', hidden: true, size: 16});
   const expiry = h(
     'select',
@@ -188,13 +205,14 @@ export function newKeyEditor(drafts, prefix) {
   const editor = createEditor(drafts, newKey, {
     value: new Uint8Array(),
     action: 'Create key',
-    before: [h('h2', null, 'New key'), h('label', null, h('b', null, 'Key'), name)],
+    before: [h('h2', null, 'New key'), name.box],
     after: h('div', {class: 'row'}, h('label', null, 'Expires ', expiry), detail),
-    modified: () => name.value !== spell(prefix),
+    modified: () => name.key() !== prefix,
     async write(value) {
-      const key = unspell(name.value);
+      if (name.error()) throw new Error(name.error());
+      const key = name.key();
       const lease = await leaseFor(expiry.value, detail.value);
-      const result = await put(key, value, 0, lease);
+      const result = await put(key, value, null, lease);
       if (result.done) return editor.close(key);
       if (expiry.value === 'ttl') call('lease/revoke', {ID: lease}).catch(() => {}); // otherwise it expires
       editor.report(notice('warn', 'This key already exists. Nothing was written: choose another name.'));

@@ -2,24 +2,22 @@
 import {call, decode} from './api.js';
 import {put} from './changes.js';
 import {difference} from './difference.js';
-import {toBase64} from './keyname.js';
+import {fromBytes, toBase64} from './keyname.js';
+import {isObject, readOnlyText} from './kubernetesobjects.js';
 import {replay} from './time.js';
 import {timeOf} from './timeline.js';
 import {dialog, h, notice, show, showResult} from './ui.js';
-import {comparable} from './valueforms.js';
 
 const listed = 1000; // changes
 const kept = 32e6; // characters of values in memory
-const shown = 200000; // bytes of a value that are compared
 
-const readable = b => comparable(b.subarray(0, shown), shown);
-
-// history shows the changes of a key in an element, the newest first. panel has {write, current(), told,
-// changed()}: whether the key may be written, how it is now, where messages go, and what to call after a
+// history shows the changes of a key in an element, the newest first. panel has {writable(), current(), told,
+// changed(revision)}: whether the key may be written, how it is now, where messages go, and what to call after a
 // change. It returns a function that ends it.
 export function history(into, key, panel) {
   const list = h('ol', {class: 'history'});
   const head = h('p', {class: 'hint', role: 'status'}, 'Loading the history.');
+  const gap = h('div');
   let changes = [];
   let dropped = 0;
   let held = 0;
@@ -59,26 +57,24 @@ export function history(into, key, panel) {
     return decode((await call('kv/range', {key: toBase64(key), revision: String(c.revision)})).kvs?.[0]?.value);
   };
 
+  // restoreButton offers to write the value that a change has written or deleted.
+  const restoreButton = async (c, value) => {
+    const isCurrent = String(c.revision) === panel.current()?.mod_revision;
+    if (!value || isCurrent || !panel.writable()) return null;
+    if (await isObject(key, fromBytes(value))) return h('p', {class: 'hint'}, readOnlyText);
+    return h('button', {type: 'button', onclick: () => putBack(value, c)}, c.gone ? 'Restore the deleted value' : 'Restore this value');
+  };
+
   const item = (c, older) => {
     if (c.item) return c.item;
     const body = h('div');
-    const what = c.gone ? 'deleted' : c.created ? 'created' : 'changed';
+    const written = c.created ? 'created' : 'changed';
+    const what = c.gone ? 'deleted' : written;
     const open = async () => {
       if (body.firstChild || !c.item.firstChild.open) return;
       try {
         const [old, now] = await Promise.all([valueOf(older), valueOf(c)]);
-        show(
-          body,
-          difference(old && readable(old), now && readable(now)),
-          panel.write &&
-            (now ?? old) &&
-            String(c.revision) !== panel.current()?.mod_revision &&
-            h(
-              'button',
-              {type: 'button', onclick: () => putBack(now ?? old, c)},
-              now ? 'Restore this value' : 'Restore the deleted value',
-            ),
-        );
+        show(body, difference(old, now), await restoreButton(c, now ?? old));
       } catch (e) {
         show(body, notice('bad', e.message));
       }
@@ -118,12 +114,11 @@ export function history(into, key, panel) {
 
   const putBack = async (value, c) => {
     const now = panel.current();
-    const seen = Number(now?.mod_revision ?? 0);
     const sure = await dialog(now ? 'Restore the value of revision ' + c.revision : 'Restore the deleted key', close =>
       h(
         'div',
         null,
-        difference(now && readable(decode(now.value)), readable(value)),
+        difference(now && decode(now.value), value),
         h(
           'p',
           null,
@@ -140,7 +135,7 @@ export function history(into, key, panel) {
     );
     if (!sure) return;
     try {
-      const r = await put(key, value, seen);
+      const r = await put(key, value, now);
       showResult(
         panel.told,
         r.done
@@ -150,33 +145,38 @@ export function history(into, key, panel) {
               'Another client changed this key. Nothing was written: review the newest change and try again.',
             ),
       );
-      panel.changed();
+      panel.changed(r.revision);
     } catch (e) {
       showResult(panel.told, notice('bad', e.message));
     }
   };
 
-  // ready reads how the key was at the oldest revision, which may be of an older change.
+  // addOldest reads how the key was at the oldest revision, which may be of an older change.
+  const addOldest = async at => {
+    const kv = (await call('kv/range', {key: toBase64(key), revision: String(at)})).kvs?.[0];
+    if (!kv || kv.mod_revision === String(changes[0]?.revision)) return;
+    changes.unshift({
+      revision: Number(kv.mod_revision),
+      created: kv.create_revision === kv.mod_revision,
+      version: kv.version,
+      value: kv.value ?? '',
+    });
+  };
+
   const ready = async at => {
     if (complete) return;
     complete = true;
     oldest = at;
-    if (at > 1) {
-      const kv = (await call('kv/range', {key: toBase64(key), revision: String(at)}).catch(() => ({}))).kvs?.[0];
-      if (kv && kv.mod_revision !== String(changes[0]?.revision)) {
-        if (!dropped)
-          changes.unshift({
-            revision: Number(kv.mod_revision),
-            created: kv.create_revision === kv.mod_revision,
-            version: kv.version,
-            value: kv.value ?? '',
-          });
-      }
+    try {
+      if (at > 1 && !dropped) await addOldest(at);
+    } catch (e) {
+      show(gap, notice('warn', `The history is incomplete: cannot read the key at revision ${at}: ${e.message}`));
     }
     draw();
   };
-  show(into, head, list);
-  const socket = replay({key: toBase64(key)}, 1, heard, ready, why => show(head, 'Cannot watch the history: ' + why));
+  show(into, gap, head, list);
+  const failed = why => show(gap, notice('warn', `The history is no longer updated: ${why}. Open it again to see newer changes.`));
+  const socket = replay({key: toBase64(key)}, 1, heard, ready, failed);
   return () => {
     clearTimeout(timer);
     socket.close();

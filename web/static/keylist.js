@@ -4,6 +4,7 @@ import {icon} from './icons.js';
 import {after, spell} from './keyname.js';
 import {previewLoader} from './keypreview.js';
 import {children, childOf, counts} from './keytree.js';
+import {refresh} from './refresh.js';
 import {revisionAndTime} from './timeline.js';
 import {countOf, h, notice, number, painted, show} from './ui.js';
 
@@ -11,7 +12,7 @@ const first = 40; // rows of the first page
 const page = 200; // rows of other pages
 const most = 3000; // rows of a list
 const calm = 30000; // milliseconds without a watch after too many changes
-const again = 3000; // milliseconds between reads during that time
+const interval = 3000; // milliseconds between reads
 const noLonger = 'You no longer have permission to read these keys.';
 
 // keyLink returns the link that opens a key in the panel.
@@ -59,7 +60,9 @@ export function keyList(place) {
   let unfollow = () => {};
   let dirty = new Set();
   let counting = false;
-  let waiting;
+  let refreshing = false;
+  let withdrawn = false; // the list has stopped saying that it is live
+  let outdated = false; // no watch keeps the rows current
   let calmUntil = 0;
 
   function draw(row) {
@@ -158,7 +161,7 @@ export function keyList(place) {
       await count(dirs);
       place.counted((await counts([q.prefix], 0, abort.signal))[0]);
     } catch {
-      /* the watch says what is wrong */
+      /* keepCurrent says what is wrong */
     }
     counting = false;
     if (dirty.size && !ended) recount();
@@ -167,11 +170,8 @@ export function keyList(place) {
   function listen() {
     unfollow();
     if (q.revision || ended) return;
-    clearTimeout(waiting);
-    if (performance.now() < calmUntil) {
-      waiting = setTimeout(reload, again);
-      return;
-    }
+    outdated = performance.now() < calmUntil;
+    if (outdated) return;
     unfollow = follow({
       key: place.from,
       end: next ?? after(q.prefix),
@@ -182,9 +182,9 @@ export function keyList(place) {
         else place.told(text);
       },
       again: why => {
-        place.told(why + ' The list is refreshed every ' + again / 1000 + ' seconds.');
+        place.told(why + ' The list is refreshed every ' + interval / 1000 + ' seconds.');
         calmUntil = performance.now() + calm;
-        waiting = setTimeout(reload, again);
+        outdated = true;
       },
     });
   }
@@ -216,12 +216,12 @@ export function keyList(place) {
     }
   }
 
-  async function read(from, want) {
-    const r = await children({...q, from, want, signal: abort.signal});
-    next = r.next;
-    at = at || r.revision;
-    if (from === q.prefix) place.counted(r.count);
-    return r.rows;
+  // take notes how far a result of children reaches, and returns its rows.
+  function take(result, from) {
+    next = result.next;
+    at = at || result.revision;
+    if (from === q.prefix) place.counted(result.count);
+    return result.rows;
   }
 
   async function more() {
@@ -229,7 +229,8 @@ export function keyList(place) {
     busy = true;
     seen.unobserve(foot);
     try {
-      const some = await read(next ?? place.from, rows.length ? page : first);
+      const from = next ?? place.from;
+      const some = take(await children({...q, from, want: rows.length ? page : first, signal: abort.signal}), from);
       if (!rows.length && some.length === 1 && some[0].dir && next === null && place.alone(some[0].key)) return;
       rows.push(...some);
       list.append(...some.map(draw));
@@ -237,6 +238,7 @@ export function keyList(place) {
       mark();
       await painted();
       listen();
+      keepCurrent();
       const dirs = some.filter(r => r.dir);
       if (dirs.length) await count(dirs);
       if (!ended) seen.observe(foot); // which tells at once whether the end of the list is near
@@ -258,26 +260,53 @@ export function keyList(place) {
     busy = false;
   }
 
-  // reload reads as much as is shown, and keeps the keyboard where it is.
-  async function reload() {
-    if (busy) return;
-    busy = true;
-    const focused = rows.find(r => r.item.contains(document.activeElement))?.key;
+  // keepCurrent polls what the watch does not tell: changes in the number of keys beyond the rows, and the loss of the quorum.
+  function keepCurrent() {
+    if (refreshing || q.revision) return;
+    refreshing = true;
+    box.prepend(refresh({signal: abort.signal, interval, load: readAgain, draw: redraw, stale: withdraw}).status);
+  }
+
+  // readAgain resolves to {total, result}, with a result of children if the rows are outdated, or to null without permission.
+  async function readAgain(signal) {
     try {
-      at = 0;
-      rows = await read(place.from, Math.max(page, Math.min(rows.length, 500)));
-      previews.clear();
-      show(list, rows.map(draw));
-      rows.find(r => r.key === focused)?.item.firstChild.focus();
-      finish();
-      mark();
-      await count(rows.filter(r => r.dir));
-      listen();
+      const want = Math.max(page, Math.min(rows.length, 500));
+      const result = outdated && (await children({...q, from: place.from, want, signal}));
+      const [total] = await counts([q.prefix], 0, signal);
+      return {total, result};
     } catch (e) {
-      if (e.denied) lost(noLonger);
-      else if (e.name !== 'AbortError') waiting = setTimeout(reload, again);
+      if (e.denied) return null;
+      throw e;
     }
-    busy = false;
+  }
+
+  function withdraw() {
+    withdrawn = true;
+    place.told('');
+  }
+
+  function redraw(state) {
+    if (!state) return lost(noLonger);
+    if (withdrawn && !outdated) listen(); // the new watch says when it is live
+    withdrawn = false;
+    if (state.result && !busy) replaceRows(state.result);
+    place.counted(state.total);
+  }
+
+  // replaceRows keeps the keyboard where it is.
+  function replaceRows(result) {
+    const focused = rows.find(r => r.item.contains(document.activeElement))?.key;
+    at = 0;
+    rows = take(result, place.from);
+    previews.clear();
+    show(list, rows.map(draw));
+    rows.find(r => r.key === focused)?.item.firstChild.focus();
+    finish();
+    mark();
+
+    dirty = new Set(rows.filter(r => r.dir));
+    recount();
+    listen();
   }
 
   function mark() {
@@ -294,7 +323,6 @@ export function keyList(place) {
     ended = true;
     abort.abort();
     unfollow();
-    clearTimeout(waiting);
     seen.disconnect();
   }
   show(foot, h('p', {class: 'empty', role: 'status'}, 'Loading.'));

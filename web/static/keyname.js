@@ -1,9 +1,10 @@
 // Keys are bytes. These modules hold them as "raw" texts, with one character for each byte: raw texts
-// compare, begin and end as the bytes do. People read and type what spell writes: text, with \x00 for
-// a non-printable byte, and \\ for a backslash.
+// compare, begin and end as the bytes do. People read what spell writes: text, with \x00 for a byte
+// that cannot be seen, and \\ for a backslash.
+import {showSpaces} from './names.js';
 import {quote} from './ui.js';
 
-const strict = new TextDecoder('utf-8', {fatal: true, ignoreBOM: true});
+const lenient = new TextDecoder('utf-8', {ignoreBOM: true});
 const utf8 = new TextEncoder();
 const unseen = /[\p{C}\p{Zl}\p{Zp}\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000]/u;
 const escape = byte => '\\x' + byte.toString(16).padStart(2, '0');
@@ -28,35 +29,35 @@ export function fromBytes(b) {
 
 export const fromText = text => fromBytes(utf8.encode(text));
 
-// spell writes bytes so that every one of them can be seen, and unspell reads that back. keep is a set
-// of characters that stay as they are although they cannot be seen, such as the ends of lines.
-export function spell(raw, keep = '') {
-  if (/^[ -[\]-~]*$/.test(raw)) return raw;
-  const b = toBytes(raw);
-  const out = [];
-  for (let i = 0; i < b.length;) {
-    const size = b[i] < 0x80 ? 1 : b[i] < 0xe0 ? 2 : b[i] < 0xf0 ? 3 : 4;
-    let text = null;
-    try {
-      text = size === 1 ? raw[i] : strict.decode(b.subarray(i, i + size));
-    } catch {
-      /* no text */
-    }
-    if (text === '\\') out.push('\\\\');
-    else if (text !== null && (keep.includes(text) || !unseen.test(text))) out.push(text);
-    else for (let j = i; j < i + (text === null ? 1 : size); j++) out.push(escape(b[j]));
-    i += text === null ? 1 : size;
+// What may need an escape: a byte that is not printable ASCII, with the bytes that continue it in UTF-8, or a backslash.
+const special = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[^ -[\]-~]/g;
+
+function spellCharacter(raw) {
+  if (raw === '\\') return '\\\\';
+  const text = raw.length > 1 && lenient.decode(toBytes(raw));
+  const readable = text && !text.includes('\ufffd') && !hidden(text);
+  return readable ? text : Array.from(toBytes(raw), escape).join('');
+}
+
+// spellPart writes a part of a key, in which spaces can be seen as they are.
+export const spellPart = raw => raw.replace(special, spellCharacter);
+
+// spell writes a key so that every one of its bytes can be seen, and unspell reads that back.
+export const spell = raw => showSpaces(spellPart(raw));
+
+// spellValue is like spell, but keeps spaces, tabs and line feeds.
+export const spellValue = raw => raw.replace(special, found => (found === '\n' || found === '\t' ? found : spellCharacter(found)));
+
+// escapeError returns the {offset} of the first backslash that does not begin an escape, or null.
+export function escapeError(text) {
+  for (const match of text.matchAll(/\\(\\|x[0-9a-fA-F]{2})?/g)) {
+    if (!match[1]) return {offset: match.index};
   }
-  return out.join('');
+  return null;
 }
 
 export function unspell(text) {
-  return text
-    .split(/(\\\\|\\x[0-9a-fA-F]{2})/)
-    .map((part, i) =>
-      i % 2 === 0 ? fromText(part) : part === '\\\\' ? '\\' : String.fromCharCode(parseInt(part.slice(2), 16)),
-    )
-    .join('');
+  return fromText(text).replace(/\\\\|\\x([0-9a-fA-F]{2})/g, (_, hex) => (hex ? String.fromCharCode(parseInt(hex, 16)) : '\\'));
 }
 
 // after is the end of the range of all keys that begin with a prefix, '\0' (all) for none.
@@ -70,7 +71,7 @@ export function after(prefix) {
 // word is a key as one word of a command line in bash; null if no command line can have it.
 export function word(raw) {
   if (raw.includes('\0')) return null;
-  const spelled = spell(raw);
+  const spelled = spellPart(raw);
   if (!spelled.includes('\\')) return quote(spelled);
   return "$'" + spelled.replaceAll("'", "\\'") + "'";
 }

@@ -1,7 +1,7 @@
 // Previews of values in a list of keys. The API cannot return a part of a value, or its size. So only rows on the
 // screen are read, one key per request, and reading pauses when a list has used up its budget.
 import {call, decode, textOf} from './api.js';
-import {fromText, spell, toBase64} from './keyname.js';
+import {fromText, spellPart, toBase64} from './keyname.js';
 import {isKubernetes, typeOf} from './kubernetes.js';
 import {bytes, h, show} from './ui.js';
 import {isBinary} from './valueforms.js';
@@ -12,12 +12,13 @@ const previewLength = 120; // characters
 
 // summary describes a value in one line. Of a Kubernetes object, which may be a Secret, it shows only the type.
 function summary(value) {
-  const visible = text => spell(fromText(text.slice(0, previewLength))).replaceAll('\\\\', '\\');
+  const visible = text => spellPart(fromText(text.slice(0, previewLength))).replaceAll('\\\\', '\\');
   const type = isKubernetes(value) && typeOf(value);
   if (type) return h('i', null, visible(`${type.kind} (${type.apiVersion})`), ', ', bytes(value.length));
   if (!value.length) return h('i', null, 'empty');
   const text = textOf(value);
   if (isBinary(text)) return h('i', null, 'binary, ', bytes(value.length));
+  if (!text.trim()) return h('i', null, 'whitespace, ', bytes(value.length));
   const line = text.slice(0, 4 * previewLength).replace(/\s+/g, ' ');
   return visible(line) + (line.length > previewLength || text.length > 4 * previewLength ? '…' : '');
 }

@@ -2,8 +2,9 @@
 import {icon} from './icons.js';
 import {keyChanges} from './keychanges.js';
 import {eraseAll} from './keydelete.js';
-import {draftsOf, newKey} from './keydrafts.js';
+import {newKey, openDrafts} from './keydrafts.js';
 import {newKeyEditor} from './keyedit.js';
+import {keyInput, unseenHint} from './keyinput.js';
 import {keyList} from './keylist.js';
 import {after, spell, unspell} from './keyname.js';
 import {openKey, panelHeader} from './keypanel.js';
@@ -12,7 +13,7 @@ import {revisionForm} from './keyrevisions.js';
 import {keySearch, readableRanges} from './keysearch.js';
 import {keySizes} from './keysizes.js';
 import {rightsOf} from './rights.js';
-import {countOf, h, notice, pageHeader, show, showResult} from './ui.js';
+import {countOf, h, notice, pageHeader, patch, show} from './ui.js';
 
 export const id = 'keys';
 export const title = 'Keys';
@@ -59,15 +60,6 @@ function paramsOf(at) {
 }
 
 const button = (content, onclick, kind) => h('button', {type: 'button', class: kind, onclick}, content);
-const keyInput = (value, props) =>
-  h('input', {
-    class: 'key',
-    value: spell(value),
-    spellcheck: 'false',
-    autocapitalize: 'off',
-    autocomplete: 'off',
-    ...props,
-  });
 
 export function open(main, params, session) {
   const at = placeOf(params);
@@ -79,6 +71,7 @@ export function open(main, params, session) {
   let ended = false;
   let descend = !params.has('prefix') && !at.key && !at.find && !at.report;
   let list;
+  let browsing = new AbortController();
   let typing;
   let leavePanel = () => {};
 
@@ -88,18 +81,19 @@ export function open(main, params, session) {
   const actions = h('div', {class: 'row key-actions'});
   const messages = h('div', {'aria-live': 'polite'});
   const draftNotice = h('div', {class: 'key-drafts'});
+  const filterHints = h('div', {'aria-live': 'polite'});
   const reverts = revertPanel(session);
   const listBox = h('div');
   const panel = h('section', {class: 'card key-panel', 'aria-label': 'Details', hidden: true});
   const newButton = button([icon('plus'), 'New key'], createKey, 'primary');
-  const prefixInput = keyInput(at.prefix, {
+  const prefixInput = keyInput(spell(at.prefix), {
     type: 'search',
     id: 'keyprefix',
     placeholder: 'All keys',
     oninput: prefixTyped,
   });
-  const findInput = keyInput(at.find, {type: 'search', placeholder: 'Any part of a name', oninput: findTyped});
-  const separatorInput = keyInput(at.separator, {type: 'text', size: 2, onchange: applyFilters});
+  const findInput = keyInput(spell(at.find), {type: 'search', placeholder: 'Any part of a name', oninput: findTyped});
+  const separatorInput = keyInput(spell(at.separator), {type: 'text', size: 2, onchange: applyFilters});
   const previewsInput = h('input', {type: 'checkbox', checked: at.previews, onchange: applyFilters});
 
   function prefixTyped() {
@@ -165,7 +159,6 @@ export function open(main, params, session) {
     at.past = inHistory;
     showPanel(h('div'));
     leavePanel = openKey(panel, key, at.revision, {
-      session,
       rights,
       past: inHistory,
       close: closePanel,
@@ -199,7 +192,7 @@ export function open(main, params, session) {
   }
 
   function createKey() {
-    const drafts = draftsOf(session.user);
+    const drafts = openDrafts();
     const editor = drafts.get(newKey) ?? newKeyEditor(drafts, at.prefix);
     showForm(editor.form);
     editor.onClose = key => {
@@ -218,7 +211,7 @@ export function open(main, params, session) {
       else if (at.revision) location.hash = link({key, revision: 0});
       else choose(key);
     };
-    const buttons = [...draftsOf(session.user)]
+    const buttons = [...openDrafts()]
       .filter(([, editor]) => !editor.form.isConnected)
       .map(([key]) =>
         button(key === newKey ? 'Resume the new key' : 'Resume ' + spell(key), () => resume(key), 'quiet'),
@@ -251,6 +244,8 @@ export function open(main, params, session) {
   // browse shows the directory or the search that the address names.
   function browse() {
     list?.end();
+    browsing.abort();
+    browsing = new AbortController();
     reverts.withdraw();
     refused = false;
     hasKeys = Boolean(at.from); // until they are counted
@@ -264,6 +259,12 @@ export function open(main, params, session) {
       selected: () => at.key,
     };
     showCrumbs(base);
+    show(
+      filterHints,
+      unseenHint('The prefix', prefixInput.value, at.prefix),
+      unseenHint('The separator', separatorInput.value, at.separator),
+      unseenHint('The search', findInput.value, at.find),
+    );
     show(count);
     show(live, at.revision || at.find ? '' : 'Connecting.');
     if (at.find) {
@@ -319,19 +320,16 @@ export function open(main, params, session) {
   }
 
   function counted(n) {
-    count.textContent = countOf(n, 'key');
+    patch(count, countOf(n, 'key'));
     if (hasKeys === n > 0) return;
     hasKeys = n > 0;
     showActions();
   }
 
-  async function erase() {
-    try {
-      const result = await eraseAll(at.prefix, session.cluster, revision => link({revision}));
-      if (result) showResult(messages, result);
-    } catch (error) {
-      showResult(messages, notice('bad', error.message));
-    }
+  function erase() {
+    const {prefix} = at;
+    const linkTo = revision => link({prefix, revision});
+    return eraseAll(prefix, {cluster: session.cluster, link: linkTo, told: messages, signal: browsing.signal});
   }
 
   // denied offers what the user may read, which may be less than a moment ago. That is the normal first page of a
@@ -379,6 +377,7 @@ export function open(main, params, session) {
       h('label', null, 'Name contains', findInput),
       h('button', {type: 'submit'}, icon('search'), 'Find'),
     ),
+    filterHints,
     reverts.element,
     draftNotice,
     messages,
@@ -414,6 +413,7 @@ export function open(main, params, session) {
     clearTimeout(typing);
     reverts.end();
     list?.end();
+    browsing.abort();
     leavePanel();
   };
 }

@@ -2,7 +2,7 @@
 // one page at a time. A run stops at a number of matches, keys or bytes, and the user can continue it.
 import {call} from './api.js';
 import {keyLink, markSelected, moveFocus} from './keylist.js';
-import {after, fromBase64, spell, toBase64} from './keyname.js';
+import {after, fromBase64, spell, spellPart, toBase64} from './keyname.js';
 import {previewLoader} from './keypreview.js';
 import {countOf, h, notice, number, show} from './ui.js';
 
@@ -48,7 +48,7 @@ export function keySearch(place) {
   const list = h('ul', {class: 'keys', 'aria-label': 'Matching keys', onkeydown: moveFocus});
   const summary = h('span', {role: 'status'}, 'Searching.');
   const progress = h('progress', {'aria-label': 'Search progress'});
-  const control = h('button', {type: 'button', class: 'small', onclick: () => (running ? running.abort() : run())});
+  const control = h('button', {type: 'button', class: 'small', onclick: toggle});
   const messages = h('div', {class: 'list-footer'});
   const rows = [];
   let ranges = null; // what is left to search
@@ -57,6 +57,12 @@ export function keySearch(place) {
   let searched = 0;
   let total = 0;
   let pageSize = perPage.firstKeys;
+
+  // toggle does not return the run, because the button must stay usable during it.
+  function toggle() {
+    if (running) running.abort();
+    else run();
+  }
 
   function read(range, options, signal) {
     const request = {
@@ -78,7 +84,8 @@ export function keySearch(place) {
 
   function addMatch(key, index) {
     const end = index + place.text.length;
-    const name = [spell(key.slice(0, index)), h('mark', null, spell(key.slice(index, end))), spell(key.slice(end))];
+    const write = spell(key) === spellPart(key) ? spellPart : spell; // a space beside the match is not at an end of the key
+    const name = [write(key.slice(0, index)), h('mark', null, write(key.slice(index, end))), write(key.slice(end))];
     const item = h('li', null, keyLink(place, key, name), previews.add(key));
     rows.push({key, item});
     list.append(item);
@@ -158,6 +165,7 @@ export function keySearch(place) {
   }
 
   run();
-  const head = h('div', {class: 'search-status'}, summary, control, progress);
+  const snapshotHint = !place.revision && h('span', {class: 'hint'}, 'Not live: select Find to search again.');
+  const head = h('div', {class: 'search-status'}, summary, control, snapshotHint, progress);
   return {box: h('div', {class: 'keylist'}, head, previews.status, messages, list), end, mark};
 }

@@ -93,7 +93,10 @@ function readSizes(into, place, refresh) {
       since,
       changes: events => events.length > 0 && changed(),
       again: changed,
-      state: (kind, text) => kind === 'denied' && show(into, notice('bad', text)),
+      state: (kind, text) => {
+        if (kind === 'denied') show(into, notice('bad', text));
+        if (kind === 'lost') changed();
+      },
     });
   }
 

@@ -172,7 +172,7 @@ export async function counts(dirs, revision = 0, signal) {
 const pageBytes = 8e6;
 
 // weight estimates the size of a key in JSON.
-export const weight = kv => kv.key.length + (kv.value ?? '').length + 100;
+const weight = kv => kv.key.length + (kv.value ?? '').length + 100;
 
 // keysAt yields the keys with a prefix, with their values, in order. A read at an earlier revision visits all keys
 // after its first one, so a few long reads are better than many short ones. At revision 0, each read sees the

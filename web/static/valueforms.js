@@ -2,7 +2,7 @@
 // they are, so that large numbers and repeated names stay.
 import {textOf} from './api.js';
 import {isKubernetes, kubernetesText} from './kubernetes.js';
-import {fromBytes, hidden, spell} from './keyname.js';
+import {fromBytes, hidden, spellValue} from './keyname.js';
 import {isValidJSON} from './valuesyntax.js';
 
 // indentJSON puts the tokens of a JSON text on lines of their own.
@@ -56,7 +56,7 @@ export const isYAML = text => /^(---|[\w./-]+:( |$))/m.test(text.slice(0, 2000))
 // isBinary takes the result of textOf: invalid UTF-8, or control characters that text files do not contain.
 export const isBinary = text => text === null || /[\0-\x08\x0e-\x1a\x1c-\x1f]/.test(text);
 
-// plain tells whether a text field shows all of a text, and gives it back as it was.
+// plain tells whether all characters of a text can be seen.
 export const plain = text => text !== null && !hidden(text.replace(/[\n\t]/g, ''));
 
 // formsOf lists the forms that fit a value, the best one first: {id, title, language, spelled, text(size)}.
@@ -80,7 +80,7 @@ export function formsOf(bytes) {
       id: 'text',
       title: 'Text',
       spelled: true,
-      text: size => spell(fromBytes(bytes.subarray(0, size)), '\n\t'),
+      text: size => spellValue(fromBytes(bytes.subarray(0, size))),
     };
     return isBinary(text) ? [...forms, hex, escaped] : [...forms, escaped, hex];
   }
@@ -92,8 +92,4 @@ export function formsOf(bytes) {
   ];
 }
 
-// comparable returns the form of a value in which differences are shown, up to a size.
-export const comparable = (bytes, size) =>
-  formsOf(bytes)
-    .find(form => form.id !== 'hex')
-    .text(size);
+export const sameBytes = (a, b) => a.length === b.length && a.every((byte, i) => byte === b[i]);

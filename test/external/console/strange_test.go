@@ -29,7 +29,7 @@ func TestValues_bytes(t *testing.T) {
 	p.awaitText(`red\x00\x07\xfe\xe2\x80\xaegreen`)
 
 	p.click("button", "^edit$")
-	p.click("button", "^edit as text$")
+	p.click("button", "^escaped$")
 	p.fill("textbox", "^value$", `blue\x00\x07\xfe\xe2\x80\xaegreen`)
 	p.click("button", "^save$")
 	p.awaitText("saved at revision")
