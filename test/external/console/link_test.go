@@ -17,7 +17,7 @@ import (
 const linkPattern = `(http://127\.0\.0\.1:\d+/#\w+)\n`
 
 // printedLink starts a command that serves the console, and returns the link that it prints.
-func printedLink(t *testing.T, config string, args ...string) string {
+func printedLink(t testing.TB, config string, args ...string) string {
 	t.Helper()
 	p := testproc.Launch(t, "console", t.TempDir(), withContexts(t, config, args...)...)
 	t.Cleanup(func() {
@@ -30,7 +30,7 @@ func printedLink(t *testing.T, config string, args ...string) string {
 }
 
 // withContexts returns a command line of conclave that saves its contexts in a directory.
-func withContexts(t *testing.T, config string, args ...string) []string {
+func withContexts(t testing.TB, config string, args ...string) []string {
 	return append([]string{"env", "XDG_CONFIG_HOME=" + config}, conclave(t, args...)...)
 }
 

@@ -15,11 +15,10 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// consoleLink runs conclave console for a member, and returns its link. flags override the member's.
+// consoleLink runs conclave console for a member, and returns its link.
 func (m *member) consoleLink(flags ...string) string {
-	t := m.t.(*testing.T)
-	t.Helper()
-	return printedLink(t, t.TempDir(), m.consoleArgs(flags...)...)
+	m.t.Helper()
+	return printedLink(m.t, m.t.TempDir(), m.consoleArgs(flags...)...)
 }
 
 func (m *member) consoleArgs(flags ...string) []string {
@@ -30,7 +29,7 @@ func (m *member) consoleArgs(flags ...string) []string {
 func openConsole(t *testing.T, link, place string) *page {
 	t.Helper()
 	p := sharedBrowser(t).open(t, link)
-	p.await("the console", func() bool { return p.hasElement("link", "^keys$") })
+	p.awaitText("leases") // in the menu
 	p.goToPlace(place)
 	return p
 }
@@ -90,7 +89,7 @@ func TestRevert_survivesReload(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	place := m.deleteMany(keys)
 	slow := startThrottle(t, m, throttleLimit)
-	p := openConsole(t, m.consoleLink("--endpoints", slow.url), place)
+	p := openConsole(t, slow.consoleLink(), place)
 
 	p.click("button", "revert to this revision")
 	p.confirmRevert("20,000 keys")
@@ -107,7 +106,7 @@ func TestRevert_survivesReload(t *testing.T) {
 	p.do(chromedp.Reload())
 	p.awaitText("reverted 20,000 keys", "undo the revert")
 	p.click("button", "^dismiss$")
-	p.await("the result to disappear", func() bool { return !strings.Contains(p.text(), "Reverted") })
+	p.awaitNoText("Reverted")
 	p.assertNoErrors()
 }
 
@@ -117,7 +116,7 @@ func TestRevert_commandStopped(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	place := m.deleteMany(keys)
 	slow := startThrottle(t, m, throttleLimit)
-	console := testproc.Launch(t, "console", t.TempDir(), conclave(t, m.consoleArgs("--endpoints", slow.url)...)...)
+	console := testproc.Launch(t, "console", t.TempDir(), conclave(t, slow.consoleArgs()...)...)
 	p := openConsole(t, awaitMatch(console, linkPattern), place)
 
 	p.click("button", "revert to this revision")
@@ -158,7 +157,7 @@ func TestRevert_appliesToThePrefixShown(t *testing.T) {
 
 	p.fill("searchbox", "name contains", "color")
 	p.click("button", "^find$")
-	p.await("no revert of search results", func() bool { return !p.hasElement("button", "revert to this revision") })
+	p.awaitNoText("Revert to this revision") // a search shows only some of the keys
 	p.assertNoErrors()
 }
 
@@ -191,7 +190,7 @@ func TestRevert_noUndoAfterConcurrentWrite(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	place := m.deleteMany(2000)
 	slow := startThrottle(t, m, throttleLimit)
-	p := openConsole(t, m.consoleLink("--endpoints", slow.url), place)
+	p := openConsole(t, slow.consoleLink(), place)
 
 	p.click("button", "revert to this revision")
 	p.confirmRevert("2,000 keys")
@@ -230,13 +229,11 @@ func TestRevert_belongsToTheSignedInUser(t *testing.T) {
 
 	switchToEve := func() {
 		p.click("button", "switch user")
-		p.fill("textbox", "^name$", "eve")
-		p.fill("textbox", "^password$", "pw")
-		p.click("button", "^sign in$")
+		p.signInAs("eve", "pw")
 		p.awaitText("sign out")
 	}
-	p.goToPlace("keys?prefix=/eve/&rev=" + target)
 	switchToEve()
+	p.goToPlace("keys?prefix=/eve/&rev=" + target)
 	p.click("button", "revert to this revision")
 	p.awaitText("delete /eve/a")
 	if strings.Contains(p.text(), "/secret/") {
@@ -347,6 +344,7 @@ func TestRevert_samePlanAsTheCommand(t *testing.T) {
 	m, _ := newAuthority(t).launchMember()
 	m.addWriter("eve", "/eve/")
 	lease := strings.Fields(m.run("lease", "grant", "600"))[1]
+	asRoot := openConsole(t, m.consoleLink(), "keys")
 
 	for _, c := range planCases(lease) {
 		t.Run(c.name, func(t *testing.T) {
@@ -361,12 +359,14 @@ func TestRevert_samePlanAsTheCommand(t *testing.T) {
 			}
 
 			var login []string
+			p := asRoot
+			p.t = t
 			if c.user != "" {
 				login = []string{"--user", c.user + ":pw"}
+				p = openConsole(t, m.consoleLink(login...), "keys")
 			}
-			place := "keys?rev=" + target + "&prefix=" + strings.Trim(strconv.Quote(c.prefix), `"`)
-			p := openConsole(t, m.consoleLink(login...), place)
-			p.awaitText("revert to this revision")
+			p.goToPlace("keys?rev=" + target + "&prefix=" + strings.Trim(strconv.Quote(c.prefix), `"`))
+			p.awaitText("viewing keys at revision "+target, "revert to this revision")
 			if c.compact {
 				m.run("compaction", m.currentRevision())
 			}

@@ -12,7 +12,7 @@ import (
 // throttle relays connections to a member. It holds up the gRPC connections that have sent more than a number of
 // bytes, and so stops a large revert midway. The page's own requests pass.
 type throttle struct {
-	url     string
+	*member // as reached through the throttle
 	release func()
 }
 
@@ -58,5 +58,8 @@ func startThrottle(t *testing.T, m *member, limit int64) *throttle {
 			relays.Go(func() { relay(conn) })
 		}
 	})
-	return &throttle{url: "http://" + listener.Addr().String(), release: release}
+
+	throttled := *m
+	throttled.clientFlags = []string{"--endpoints", "http://" + listener.Addr().String()}
+	return &throttle{member: &throttled, release: release}
 }
