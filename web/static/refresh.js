@@ -5,7 +5,7 @@ import {h, notice, patch, withCode} from './ui.js';
 
 // All in milliseconds.
 const slowAfter = 4000; // a load that takes this much longer than the previous one makes the page stale
-const maxUsualDuration = 6000; // a load that took longer has hung, and is no measure for the next
+const maxUsualDuration = 6000; // the most that the previous load counts for, because it may have hung
 const abandonAfter = 30000; // a load that takes longer is started again
 const retryInterval = 2000; // the longest pause after a failure
 const resumeGrace = 300; // for the first load after the tab was hidden, when the page is already out of date
