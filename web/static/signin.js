@@ -1,6 +1,7 @@
 // Identifies the user, by the browser's certificate or by name and password.
 import {call, disconnect, Refusal, signIn, signedIn} from './api.js';
 import {icon} from './icons.js';
+import {openDrafts} from './keydrafts.js';
 import {showSpaces} from './names.js';
 import {allGrants, loadGrants, noGrants} from './rights.js';
 import {dialog, h, notice, show} from './ui.js';
@@ -23,18 +24,11 @@ export async function whoAmI() {
   return {auth: true, user, named, grants: await grantsOf(user, rights)};
 }
 
-let ending = false;
-
-// An unsaved edit must not keep a session from ending.
-addEventListener('beforeunload', event => {
-  if (ending) event.stopImmediatePropagation();
-}, {capture: true});
-
 // endSession empties the page and loads it again, so that nothing of the user's is left in any module. If there is a
 // prompt, the new page asks for a sign-in with it.
 export function endSession(session, prompt) {
-  ending = true;
   disconnect();
+  openDrafts().clear(); // or the browser would ask whether to stay
   show(document.body);
 
   const [view] = location.hash.split('?'); // the rest may name a key
