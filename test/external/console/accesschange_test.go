@@ -197,7 +197,7 @@ func canceledClient(t *testing.T, m *member, p *page) {
 	p.holdRequests("access/list")
 	p.submit()
 	p.awaitHeld()
-	p.click("button", "^cancel$")
+	p.callOn("button", "^cancel$", `function() { this.click(); }`) // p.click would wait until the form is no longer busy
 	p.releaseRequests()
 
 	// The first request would be complete before this one.

@@ -39,7 +39,7 @@ func TestEffect_sameAsDryRun(t *testing.T) {
 	p.fill("textbox", "^name$", "alice")
 	p.awaitText("user name already exists")
 	p.fill("textbox", "^name$", "bob")
-	eval[bool](p, `document.querySelector('dialog [type=password]').value = 'secret', true`)
+	p.fill("textbox", "^password$", "secret")
 	p.submit()
 
 	p.click("button", "change password of bob")
