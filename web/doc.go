@@ -4,6 +4,6 @@
 // The files are plain HTML, CSS and JavaScript modules. They call the member's JSON gateway as any other
 // client does, so the console can do nothing that its user could not do with curl.
 //
-// The package must not know the cluster, its data or its permissions: it only serves files. It reads and
+// The package must not know the cluster, its data or its permissions: it only serves files. It minifies and
 // compresses them at the first request. It owns no goroutine.
 package web

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tdewolff/minify/v2/js"
+
 	"github.com/conclave-kv/conclave/internal/kubernetes"
 )
 
@@ -82,6 +84,9 @@ func (f file) serve(w http.ResponseWriter, r *http.Request) {
 func loadFiles() map[string]file {
 	files := map[string]file{}
 	add := func(name string, plain []byte) {
+		if path.Ext(name) == ".js" {
+			plain = minifyScript(name, plain)
+		}
 		sum := sha256.Sum256(plain)
 		files[name] = file{plain: plain, gzipped: compress(plain), contentType: mime.TypeByExtension(path.Ext(name)), etag: `"` + hex.EncodeToString(sum[:8]) + `"`}
 	}
@@ -104,6 +109,16 @@ func loadFiles() map[string]file {
 
 	files[""] = files["index.html"]
 	return files
+}
+
+// minifyScript removes comments and whitespace, which are a fifth of the download. Names stay, for stack traces.
+func minifyScript(name string, source []byte) []byte {
+	var minified bytes.Buffer
+	minifier := js.Minifier{KeepVarNames: true}
+	if err := minifier.Minify(nil, &minified, bytes.NewReader(source), nil); err != nil {
+		panic("web: minify " + name + ": " + err.Error()) // the files are part of the program
+	}
+	return minified.Bytes()
 }
 
 func compress(plain []byte) []byte {

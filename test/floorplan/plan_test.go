@@ -79,6 +79,7 @@ var libraryRules = []libraryRule{
 	{"golang.org/x/crypto/acme", []string{"pki/acme"}, "ACME is spoken in one place"},
 	{"filippo.io/age", []string{"backup", "pki/vault"}, "backups are encrypted and opened in one place, the keys of the CAs in another"},
 	{"github.com/minio/minio-go/v7", []string{"backup"}, "S3 is spoken in one place"},
+	{"github.com/tdewolff/minify/v2", []string{"web"}, "only the console has scripts"},
 	{"golang.org/x/net", []string{"api/listener", "api/grpcserver"}, "HTTP/2 ends at the client port"},
 	{"golang.org/x/net/netutil", []string{"bootstrap/dnssrv", "pki/acme"}, "the DNS and ACME ports limit their connections"},
 	{"golang.org/x/net/http/httpproxy", []string{"backup"}, "advice about proxy variables follows the rules of net/http"},
