@@ -7,7 +7,7 @@ import globals from 'globals';
 const exempt = [
   'access', 'accesschange', 'addclient', 'alive', 'api', 'app', 'audit', 'auditwords', 'backups', 'certificates', 'changes', 'chart',
   'clientplan', 'clock', 'cluster', 'conditionpages', 'conditions', 'difference', 'effect', 'follow', 'icons', 'jointoken', 'keychanges',
-  'keydrafts', 'keyedit', 'keygroup', 'keylist', 'keyname', 'keypanel', 'keypreview', 'keys', 'keysearch', 'keysizes', 'keytree',
+  'keydrafts', 'keyedit', 'keylist', 'keyname', 'keypanel', 'keypreview', 'keys', 'keysearch', 'keysizes', 'keytree',
   'keyvalue', 'kubernetes', 'leases', 'loginrules', 'members', 'ranges', 'renewal', 'rights', 'signin', 'time', 'timeline', 'ui',
   'valuefield', 'valueforms', 'valuesyntax', 'views',
 ];

@@ -3,6 +3,8 @@ import {call, signedIn, whenRefused} from './api.js';
 import {connectionFlags, learn, watchMember} from './alive.js';
 import {conditionsOf, warningBadge} from './conditions.js';
 import {icon} from './icons.js';
+import {unsavedDrafts} from './keydrafts.js';
+import {resumeDrafts} from './keyedit.js';
 import {refresh} from './refresh.js';
 import {allowedActions, may, noGrants} from './rights.js';
 import {askWho, endSession, takeEndedSession, userMenu, whoAmI} from './signin.js';
@@ -154,7 +156,12 @@ async function enter() {
   if (session.auth && !session.user) return outside();
 
   entered = true;
-  if (previous.address && previous.user === session.user) history.replaceState(null, '', previous.address);
+  if (previous.user === session.user) {
+    if (previous.address) history.replaceState(null, '', previous.address);
+    resumeDrafts(previous.drafts);
+  }
+  delete previous.drafts;
+
   session.known = watchCluster();
   open();
 }
@@ -169,7 +176,10 @@ function outside(title = 'Not signed in', why = 'Sign in to view this cluster.',
   show(main, h('h1', null, title), h('p', null, why), h('button', {type: 'button', class: 'primary', onclick: enter}, go));
 }
 
-const endExpiredSession = () => endSession(session, signedIn() ? 'Your session has expired. Sign in again to continue.' : '');
+function endExpiredSession() {
+  const prompt = signedIn() ? 'Your session has expired. Sign in again to continue.' : '';
+  endSession(session, prompt, unsavedDrafts());
+}
 
 // reconsider finds out why a request was refused. It ends the session if the user is no longer the same, and otherwise
 // withdraws what the user may no longer do.

@@ -3,7 +3,7 @@
 import {call, decode} from './api.js';
 import {isLeaseGone, leaseText, put} from './changes.js';
 import {difference} from './difference.js';
-import {newKey} from './keydrafts.js';
+import {newKey, openDrafts} from './keydrafts.js';
 import {nameField} from './keyinput.js';
 import {revisionAndTime} from './timeline.js';
 import {dialog, h, notice, show} from './ui.js';
@@ -48,6 +48,11 @@ function createEditor(drafts, key, options) {
   const editor = {
     form: h('form', {class: 'edit', onsubmit}, options.before, field.box, options.after, messages, footer),
     modified: () => field.modified() || Boolean(options.modified?.()),
+    draft: () => ({key, field: field.draft(), ...options.draft()}),
+    resume(draft) {
+      field.resume(draft.field);
+      options.resume?.(draft);
+    },
     onClose() {},
     close(result) {
       if (drafts.get(key) === editor) drafts.delete(key);
@@ -122,6 +127,7 @@ export function valueEditor(drafts, key, kv) {
     value: decode(kv.value),
     action: 'Save',
     hint: 'Saved only if no other client has changed the key.',
+    draft: () => ({kv}),
     write(value) {
       if (editor.modified()) return replace(kv, value);
       editor.report(notice('info', 'The value is unchanged: there is nothing to save.'));
@@ -197,17 +203,26 @@ export function newKeyEditor(drafts, prefix) {
     h('option', {value: 'ttl'}, 'after a TTL (seconds)'),
     h('option', {value: 'lease'}, 'with an existing lease'),
   );
-  expiry.addEventListener('change', () => {
+  function showDetail() {
     detail.hidden = !expiry.value;
     detail.setAttribute('aria-label', expiry.value === 'ttl' ? 'Seconds' : 'Lease ID in hexadecimal');
     detail.value = expiry.value === 'ttl' ? '60' : '';
-  });
+  }
+  expiry.addEventListener('change', showDetail);
+
   const editor = createEditor(drafts, newKey, {
     value: new Uint8Array(),
     action: 'Create key',
     before: [h('h2', null, 'New key'), name.box],
     after: h('div', {class: 'row'}, h('label', null, 'Expires ', expiry), detail),
     modified: () => name.key() !== prefix,
+    draft: () => ({prefix, name: name.key(), expiry: expiry.value, detail: detail.value}),
+    resume(draft) {
+      name.set(draft.name);
+      expiry.value = draft.expiry;
+      showDetail();
+      detail.value = draft.detail;
+    },
     async write(value) {
       if (name.error()) throw new Error(name.error());
       const key = name.key();
@@ -219,4 +234,13 @@ export function newKeyEditor(drafts, prefix) {
     },
   });
   return editor;
+}
+
+// resumeDrafts opens an editor for each result of unsavedDrafts.
+export function resumeDrafts(saved) {
+  const drafts = openDrafts();
+  for (const draft of saved) {
+    const editor = draft.key === newKey ? newKeyEditor(drafts, draft.prefix) : valueEditor(drafts, draft.key, draft.kv);
+    editor.resume(draft);
+  }
 }

@@ -21,7 +21,7 @@ function asTyped(key) {
 }
 
 // nameField asks for the name of a new key, which begins as prefix. The name is taken as it is typed, unless the user
-// selects escapes. It returns {box, key(), error()}.
+// selects escapes. It returns {box, key(), set(key), error()}.
 export function nameField(prefix) {
   const input = keyInput('', {type: 'text', oninput: draw});
   const escapes = h('input', {type: 'checkbox', onchange: switchNotation});
@@ -62,5 +62,5 @@ export function nameField(prefix) {
     h('label', {class: 'hint'}, escapes, ' Use escapes in the key, such as \\x00'),
     hints,
   );
-  return {box, key, error};
+  return {box, key, set, error};
 }

@@ -25,18 +25,18 @@ export async function whoAmI() {
 }
 
 // endSession empties the page and loads it again, so that nothing of the user's is left in any module. If there is a
-// prompt, the new page asks for a sign-in with it.
-export function endSession(session, prompt) {
+// prompt, the new page asks for a sign-in with it. The drafts wait there, in case the same user returns.
+export function endSession(session, prompt, drafts = []) {
   disconnect();
   openDrafts().clear(); // or the browser would ask whether to stay
   show(document.body);
 
   const [view] = location.hash.split('?'); // the rest may name a key
-  history.replaceState({ended: {user: session.user, address: location.hash, prompt}}, '', location.pathname + view);
+  history.replaceState({ended: {user: session.user, address: location.hash, prompt, drafts}}, '', location.pathname + view);
   location.reload();
 }
 
-// takeEndedSession returns {user, address, prompt} of the session whose end has loaded this page, or an empty object.
+// takeEndedSession returns {user, address, prompt, drafts} of the session whose end has loaded this page, or an empty object.
 export function takeEndedSession() {
   const ended = history.state?.ended ?? {};
   history.replaceState(null, '');

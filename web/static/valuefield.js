@@ -67,7 +67,7 @@ function reformatJSON(text) {
 const resemblesJSON = text => /^\s*(\{(?![{%])|\[\s*[[{"\d])/.test(text ?? '');
 
 // valueField edits a value, and calls onChange after each change. It returns {box, value(), modified(), error(),
-// reveal(error)}. An error is {message, line, offset, storable}; value() is valid unless it is not storable.
+// reveal(error), draft(), resume(draft)}. An error is {message, line, offset, storable}; value() is valid unless it is not storable.
 export function valueField(original, onChange) {
   const originalText = textOf(original);
   const binary = isBinary(originalText);
@@ -165,6 +165,17 @@ export function valueField(original, onChange) {
     changed();
   }
 
+  // draft returns what the user has typed, as plain data. A chosen file is not a part of it.
+  function draft() {
+    return {notation: notation.title, text: typed.get()};
+  }
+
+  function resume(saved) {
+    notation = Object.values(notations).find(n => n.title === saved.notation);
+    typed.set(saved.text);
+    changed();
+  }
+
   async function readFile() {
     if (file.files[0]) setUpload(new Uint8Array(await file.files[0].arrayBuffer()));
   }
@@ -186,5 +197,5 @@ export function valueField(original, onChange) {
     file,
     tabGroup,
   );
-  return {box: h('div', null, toolbar, editor, hint), value, modified, error, reveal};
+  return {box: h('div', null, toolbar, editor, hint), value, modified, error, reveal, draft, resume};
 }

@@ -67,6 +67,45 @@ func TestSignOut_endsEverything(t *testing.T) {
 	if hash := eval[string](p, `location.hash`); strings.Contains(hash, "salaries") {
 		t.Errorf("another user is at %s", hash)
 	}
+
+	eval[any](p, `location.hash = 'keys?key=`+privateKey+`'`)
+	p.awaitText(privateValue)
+	if eval[bool](p, `Boolean(document.querySelector('textarea')?.value.includes('draft'))`) {
+		t.Error("another user has got the draft")
+	}
+	p.assertNoErrors()
+}
+
+func TestSession_expiryKeepsDrafts(t *testing.T) {
+	a := newAuthority(t)
+	m, console := a.launchMember()
+	m.set(privateKey, privateValue)
+	m.run("user", "add", "eve:first-password")
+	m.run("user", "grant-role", "eve", "root")
+
+	p := launchBrowser(t, a.browserSetup(nil)).open(t, console+"/console/#keys?key="+privateKey)
+	p.signInAs("eve", "first-password")
+	p.awaitText(privateValue)
+	p.click("button", "^new key$")
+	p.fill("textbox", "^key$", "/payroll/bonus")
+	p.fill("textbox", "^value", "new draft")
+	eval[any](p, `location.hash = 'keys?prefix=/payroll/&key=`+privateKey+`'`)
+	p.editPrivateKey()
+
+	testkit.Must(t, m.post("auth/user/changepw", map[string]string{"name": "eve", "password": "second-password"}, nil))
+	p.awaitSessionEnded(m)
+	p.signInAs("eve", "second-password")
+
+	p.awaitText("these are your unsaved changes")
+	p.click("button", "^save$")
+	p.awaitText("saved at revision")
+	p.click("button", "^resume the new key$")
+	p.click("button", "^create key$")
+
+	m.await("both drafts to be stored", func() bool {
+		stored := m.run("get", "--prefix", "/payroll/")
+		return strings.Contains(stored, "/payroll/bonus\nnew draft") && strings.Contains(stored, privateValue+" draft")
+	})
 	p.assertNoErrors()
 }
 
