@@ -5,10 +5,10 @@ import globals from 'globals';
 
 // These modules of web/static are exempt from the rules for layout. Remove a name when you rewrite its file, and add none.
 const exempt = [
-  'access', 'accesschange', 'addclient', 'alive', 'api', 'app', 'audit', 'auditwords', 'backups', 'certificates', 'changes', 'chart',
-  'clientplan', 'clock', 'cluster', 'conditionpages', 'conditions', 'difference', 'effect', 'follow', 'icons', 'jointoken', 'keychanges',
+  'alive', 'api', 'app', 'audit', 'auditwords', 'backups', 'chart',
+  'clock', 'cluster', 'conditionpages', 'conditions', 'follow', 'icons', 'jointoken', 'keychanges',
   'keydrafts', 'keyedit', 'keylist', 'keyname', 'keypanel', 'keypreview', 'keys', 'keysearch', 'keysizes', 'keytree',
-  'keyvalue', 'kubernetes', 'leases', 'loginrules', 'members', 'ranges', 'renewal', 'rights', 'signin', 'time', 'timeline', 'ui',
+  'keyvalue', 'kubernetes', 'loginrules', 'members', 'ranges', 'renewal', 'rights', 'signin', 'time', 'timeline', 'ui',
   'valuefield', 'valueforms', 'valuesyntax', 'views',
 ];
 

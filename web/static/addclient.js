@@ -62,7 +62,8 @@ function accessWarning(cluster, request) {
   }
 
   const renews = role => role.rights?.some(right => right === 'renew' || right.startsWith('issue client'));
-  return !roles.some(renews) && notice('warn', `User ${request.name} cannot renew its certificate, because its roles lack the right “renew”.`);
+  if (roles.some(renews)) return false;
+  return notice('warn', `User ${request.name} cannot renew its certificate, because its roles lack the right “renew”.`);
 }
 
 function prefixRows() {

@@ -12,7 +12,9 @@ export const idOf = match => match.member + ' ' + match.record;
 export const newSearch = filters => ({filters, matches: [], found: 0, requests: 0});
 
 // isRunning reports whether a search has more to read without being asked.
-export const isRunning = ({startedAt, next, found, requests}) => !startedAt || (Boolean(next) && found < pageSize && requests < maxRequests);
+export function isRunning({startedAt, next, found, requests}) {
+  return !startedAt || (Boolean(next) && found < pageSize && requests < maxRequests);
+}
 
 const silentMembers = ({gaps = []}) => gaps.filter(gap => gap.reason === 'unreachable').map(gap => gap.member_id).sort().join();
 

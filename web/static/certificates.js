@@ -46,7 +46,8 @@ function membersTable({certificates: all = []}, trust, {session, nameOf, revokeB
     const cells = [
       nameOf(member) ? h('b', null, nameOf(member)) : h('code', {class: 'unbroken'}, memberID(member)),
       state(own),
-      own.length > 0 && h('details', null, h('summary', null, countOf(own.length, 'certificate')), h('ul', {class: 'plain'}, own.map(item))),
+      own.length > 0 && h('details', null, h('summary', null, countOf(own.length, 'certificate')),
+        h('ul', {class: 'plain'}, own.map(item))),
     ];
     return {key: member, cells};
   };

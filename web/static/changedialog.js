@@ -2,7 +2,7 @@
 // change only if both still hold when the user confirms. While it is open, nothing has been changed, so Cancel always cancels.
 import {announcementOf, effectOf, followUpOf, preview} from './effect.js';
 import {takeSteps} from './steps.js';
-import {command, dialog, h, notice, patch, show, showResult, visible, withCode} from './ui.js';
+import {clusterNameField, command, dialog, h, notice, patch, show, showResult, withCode} from './ui.js';
 
 const readTimeout = 10000; // milliseconds
 
@@ -38,20 +38,10 @@ class Review {
   }
 }
 
-// nameField returns the field in which the cluster's name must be typed, and whether it was.
-function nameField(cluster) {
-  const name = visible(cluster || 'conclave'); // the member may not have told it
-  const input = h('input', {type: 'text', autofocus: true, autocomplete: 'off', spellcheck: 'false', 'aria-label': 'Cluster name'});
-  return {
-    element: h('label', {class: 'field'}, h('span', null, 'Type ', h('b', null, name), ' to confirm'), input),
-    isTyped: () => input.value === name,
-  };
-}
-
 function changeForm({title, verb = title, fields, dangerIn, read, plan}, firstState, close, closed) {
   const about = h('div', {'aria-live': 'polite'});
   const problem = h('div');
-  const name = dangerIn && nameField(dangerIn.cluster);
+  const name = dangerIn && clusterNameField(dangerIn.cluster);
   const submit = h('button', {type: 'submit', class: name ? 'primary bad' : 'primary'}, verb);
   let state = firstState;
   let shown;

@@ -66,7 +66,8 @@ function incompleteNotice({total, complete, omitted}) {
     return notice('info', 'You do not have permission to list leases. Enter the full name of a lock or election that you can read.');
   }
   if (!complete) {
-    return notice('warn', 'This list may be incomplete: not all leases and keys were searched. To find a lock or election, enter its name.');
+    return notice('warn', 'This list may be incomplete: not all leases and keys were searched. ',
+      'To find a lock or election, enter its name.');
   }
   return omitted > 0 && notice('warn', `This list omits ${number(omitted)} more. To find a lock or election, enter its name.`);
 }
@@ -123,7 +124,8 @@ function pager({offset, total}, turnTo) {
 function leaseSection(data, revoke, turnTo) {
   const rows = data.leases.map(lease => leaseRow(lease, data.rights, revoke));
   const isPaged = data.total > pageSize;
-  const none = isPaged ? 'The leases on this page have expired.' : 'There are no leases. A key attached to a lease is deleted when the lease expires.';
+  const introduction = 'There are no leases. A key attached to a lease is deleted when the lease expires.';
+  const none = isPaged ? 'The leases on this page have expired.' : introduction;
 
   return h('section', {class: 'stacked', 'aria-label': 'Leases'},
     sectionHeader('Leases', isPaged && pager(data, turnTo)),

@@ -212,17 +212,31 @@ export function cancelDialogs() {
   for (const element of document.querySelectorAll('dialog')) element.dispatchEvent(new Event('cancel'));
 }
 
+// clusterNameField returns the field in which the cluster's name must be typed, and whether it was.
+export function clusterNameField(cluster) {
+  const name = visible(cluster || 'conclave'); // the member may not have told it
+  const input = h('input', {type: 'text', autofocus: true, autocomplete: 'off', spellcheck: 'false', 'aria-label': 'Cluster name'});
+  return {
+    element: h('label', {class: 'field'}, h('span', null, 'Type ', h('b', null, name), ' to confirm'), input),
+    isTyped: () => input.value === name,
+  };
+}
+
 // danger has the cluster's name typed before something that cannot be taken back. It resolves to
 // whether that was done. line is the command that does the same.
-export function danger(title, name, line, ...what) {
-  name = visible(name || 'conclave'); // the member may not have told it
+export function danger(title, cluster, line, ...what) {
   return dialog(title, close => {
-    const typed = h('input', {type: 'text', autofocus: true, autocomplete: 'off', spellcheck: 'false', 'aria-label': 'Cluster name', oninput: () => { go.disabled = typed.value !== name; }});
-    const go = h('button', {type: 'submit', class: 'primary bad', disabled: true}, title);
-    return h('form', {method: 'dialog', onsubmit: e => { e.preventDefault(); close(true); }},
-      what, command(line),
-      h('label', {class: 'field'}, h('span', null, 'Type ', h('b', null, name), ' to confirm'), typed),
-      h('div', {class: 'dialog-actions'}, go, h('button', {type: 'button', onclick: () => close(null)}, 'Cancel')));
+    const name = clusterNameField(cluster);
+    const submit = h('button', {type: 'submit', class: 'primary bad', disabled: true}, title);
+    const oninput = () => {
+      submit.disabled = !name.isTyped();
+    };
+    const onsubmit = event => {
+      event.preventDefault();
+      close(true);
+    };
+    return h('form', {method: 'dialog', oninput, onsubmit}, what, command(line), name.element,
+      h('div', {class: 'dialog-actions'}, submit, h('button', {type: 'button', onclick: () => close(null)}, 'Cancel')));
   });
 }
 
