@@ -39,7 +39,14 @@
 //	restores a deleted key with its lease, or not at all                 TestKeys_undoKeepsLease
 //	shows the result of an action on the screen, and keeps the focus     TestResults_*
 //	grants and revokes permissions                                       TestAccess_rights
-//	reverts a prefix to a time                                           TestKeys_revertToTime
+//	reverts as conclave revert does, also across a reload                TestRevert_*, TestKeys_revertToTime
+//	never writes a Kubernetes object                                     TestKubernetes_readOnly, TestKubernetes_sameRuleAsRevert
+//	is current, or says that it is not                                   TestRefresh_*, TestKeys_currentOrStale, TestAccess_current
+//	leaves nothing of a session that has ended                           TestSignOut_*, TestSession_expiryKeepsDrafts
+//	does what a dialog has announced, once                               actions_test.go, keyactions_test.go, accesschange_test.go
+//	stores what was typed, and shows every difference                    typing_test.go, difference_test.go
+//	says if an answer is partial                                         manyleases_test.go
+//	agrees with the commands on the cases in web/testdata                TestCases_*
 //	tells who holds a lock or leads, and who waits                       TestLeases_revokedHolder
 //	explains permissions, and who loses them                             TestAccess_deletedRoleTellsWhoLosesWhat
 //	lists certificates, backups and the audit log                        TestCertificates_revoked, TestAuditLog_*, TestViews_named
@@ -49,7 +56,7 @@
 //	requires typing the cluster's name before dangerous actions          TestAccess_*, TestKeys_deletionUndone, TestLeases_*
 //	works with the keyboard alone, and has names for screen readers      TestKeyboard_alone, TestViews_named
 //	supports phone screens and dark mode                                 TestPictures, TestCluster_narrow
-//	withstands what docs/reference/security.md lists                               attacks_test.go
+//	withstands what docs/reference/security.md lists                     attacks_test.go
 //	stays correct despite clock skew                                     TestClocks_off
 //	sends no requests after the page is closed                           TestMember_idle
 package console
