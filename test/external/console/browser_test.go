@@ -55,9 +55,8 @@ func launchBrowserWith(t testing.TB, resolverRules string, prepare ...func(home 
 		options = append(options, chromedp.NoSandbox) // required to run Chromium as root
 	}
 
-	timeoutCtx, cancelTimeout := context.WithTimeout(context.Background(), 10*time.Minute)
-	t.Cleanup(cancelTimeout)
-	ctx, stopAllocator := chromedp.NewExecAllocator(timeoutCtx, options...)
+	// The browser lives as long as the tests that share it. Each of their steps has testTimeout.
+	ctx, stopAllocator := chromedp.NewExecAllocator(context.Background(), options...) //nolint:usetesting // it is closed after the test's context
 	t.Cleanup(stopAllocator)
 	ctx, closeBrowser := chromedp.NewContext(ctx)
 	t.Cleanup(closeBrowser)
