@@ -128,7 +128,9 @@ function showFailure(told, error) {
 
 // actionsOf returns a function that makes a click handler of an action. An action resolves to a message, to a list of a message
 // and advice, or to nothing if it was canceled. The handler shows that in told, and loads the page again, also after a failure.
-export const actionsOf = (told, reload) => action => async () => {
+// After a success, the focus returns to the button, if the page still has it.
+export const actionsOf = (told, reload) => action => async event => {
+  let button = event.currentTarget;
   try {
     const [text, ...advice] = [await action()].flat();
     if (!text) return;
@@ -136,6 +138,9 @@ export const actionsOf = (told, reload) => action => async () => {
     showResult(told, notice('good', text), advice);
   } catch (error) {
     showFailure(told, error);
+    button = null;
   }
+
   await reload();
+  if (button?.isConnected && document.activeElement === told) button.focus({preventScroll: true});
 };

@@ -63,11 +63,17 @@ func TestResults_errorOnScreen(t *testing.T) {
 	p := sharedBrowser(t).open(t, m.url+"/console/#access")
 
 	p.click("button", "^add a role$")
-	p.fill("textbox", "^name$", "readers")
+	p.fill("textbox", "^name$", "writers")
 	if !eval[bool](p, `scrollY > 300`) {
 		t.Fatal("the page is too short for this test")
 	}
-	p.click("button", "^add a role$")
+
+	// The role appears after the dialog's last check.
+	p.holdRequests("auth/role/add")
+	p.submit()
+	p.awaitHeld()
+	m.run("role", "add", "writers")
+	p.releaseRequests()
 	p.await("the error to be in the window", func() bool {
 		return eval[bool](p, `[...document.querySelectorAll('.content .notice')].some(e => {
 			const {top, bottom} = e.getBoundingClientRect();
