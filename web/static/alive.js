@@ -23,8 +23,13 @@ export function watchMember(into, session) {
     if (problem) silence.dispatchEvent(new Event('silence'));
   };
   const probe = async () => {
-    const answers = await fetch('icon.svg', {method: 'HEAD', cache: 'no-store', signal: AbortSignal.timeout(patience)}).then(() => true, () => false);
-    if (!answers || !proxy) return report(answers ? null : offer);
+    const request = fetch('icon.svg', {method: 'HEAD', cache: 'no-store', signal: AbortSignal.timeout(patience)});
+    const failure = await request.then(() => null, error => error);
+    if (!proxy) return report(failure && offer);
+
+    // A timeout does not show that the command has stopped: other tabs may hold all of the browser's connections to it.
+    if (failure && failure.name !== 'TimeoutError') return report(offer);
+
     const late = setTimeout(report, remotePatience, noMember);
     report(await reachesMember() ? null : noMember);
     clearTimeout(late);
@@ -37,7 +42,7 @@ export function watchMember(into, session) {
 }
 
 const noMember = () => notice('bad', h('b', null, 'conclave console gets no response from the member.'),
-  ' This page resumes when one of its endpoints responds. To find the cause, such as a revoked certificate, run ',
+  ' This page resumes when one of its endpoints responds. To find the cause, such as a lost quorum or a revoked certificate, run ',
   h('code', null, `conclave ${proxy.flags} status`), '.');
 
 // learn fills in members, member and cluster of the session from an answer of conclave/overview/show. ID is

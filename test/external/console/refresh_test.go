@@ -170,3 +170,25 @@ func TestBackups_memberWithoutReport(t *testing.T) {
 	p.awaitText("incomplete: it has no report from m2")
 	p.assertNoErrors()
 }
+
+// All tabs share the browser's connections. Advice to run the command again would stop the cluster of conclave dev.
+func TestRefresh_otherTabsWithoutQuorum(t *testing.T) {
+	members := launchMembers(t, 3, "http", nil)
+	link := printedLink(t, t.TempDir(), "--endpoints", members[0].awaitReady().url, "console", "--no-browser")
+	p := openConsole(t, link, "leases")
+	p.awaitText("there are no leases")
+	eval[bool](p, `new MutationObserver(() => {
+		window.blamed ||= document.getElementById('lost').textContent.includes('Run it again');
+	}).observe(document.getElementById('lost'), {childList: true}), true`)
+
+	signal(t, syscall.SIGSTOP, members[1:]...)
+	eval[bool](p, `(() => {
+		const headers = {'Content-Type': 'application/json', 'Conclave-Session': JSON.parse(localStorage['conclave-proxy']).session};
+		for (let i = 0; i < 12; i++) fetch('/v3/kv/range', {method: 'POST', headers, body: '{"key": "AA=="}'}).catch(() => {});
+		return true;
+	})()`)
+	p.awaitText("such as a lost quorum")
+	if eval[bool](p, `window.blamed === true`) {
+		t.Error("the page has advised to run the command again")
+	}
+}
