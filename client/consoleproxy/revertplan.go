@@ -1,15 +1,19 @@
 package consoleproxy
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/conclave-kv/conclave/client/revert"
@@ -100,6 +104,9 @@ type revertPlan struct {
 	user    string
 	cluster *revert.Cluster // through which Plan reads and writes
 	list    keyList         // what Plan has reported since the last summary
+
+	// The digests of the planned writes, and of the writes that would undo them.
+	writes, inverse hash.Hash
 }
 
 // newRevertPlan compares the keys with a target, like conclave revert --prefix --to-rev. previewRevision is its
@@ -126,7 +133,7 @@ func newRevertPlan(ctx context.Context, caller revertCaller, target revertTarget
 		previewRevision = current
 	}
 
-	p := &revertPlan{user: caller.user, cluster: cluster}
+	p := &revertPlan{user: caller.user, cluster: cluster, writes: sha256.New(), inverse: sha256.New()}
 	p.Plan, err = cluster.Plan(ctx, revert.Options{
 		Keys: keys, Target: cluster.Scan(ctx, keys, target.Revision), Preview: previewRevision, Current: current,
 		Leases: revert.SkipLeased, Report: p.report,
@@ -151,7 +158,22 @@ func unreadableError(revision int64, err error) error {
 
 func (p *revertPlan) report(c revert.Change) error {
 	p.list.add(c)
+	if c.Skipped == "" {
+		addWrite(p.writes, c.Key, c.Before, c.After)
+		addWrite(p.inverse, c.Key, c.After, c.Before)
+	}
 	return nil
+}
+
+// addWrite adds the change of a key from one value to another to a digest. A nil record means that the key is absent.
+func addWrite(digest hash.Hash, key []byte, from, to *mvccpb.KeyValue) {
+	fmt.Fprintf(digest, "%d %t %d %t %d ", len(key), from != nil, len(from.GetValue()), to != nil, len(to.GetValue()))
+	digest.Write(slices.Concat(key, from.GetValue(), to.GetValue()))
+}
+
+// undoes reports whether a plan consists of exactly the writes that undo those of another.
+func (p *revertPlan) undoes(other *revertPlan) bool {
+	return bytes.Equal(p.writes.Sum(nil), other.inverse.Sum(nil))
 }
 
 // takeSummary returns the summary of the keys that were reported so far, and starts a new list.

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/conclave-kv/conclave/client/revert"
 )
 
 // Each plan has a temporary file while it is computed, awaits confirmation, or runs.
@@ -257,8 +255,8 @@ func (r *reverts) execute(run *revertRun, plan *revertPlan, caller revertCaller)
 	plan.Close()
 
 	result := &revertResult{summary: plan.takeSummary(written.Counts), Uncertain: written.Uncertain, Base: written.Base, last: written.Revision}
-	if canUndo(written) {
-		r.prepareUndo(caller, plan.preview.Prefix, result)
+	if written.Writes() > 0 && !written.Uncertain {
+		r.prepareUndo(caller, plan, written.Shared, result)
 	}
 
 	var interrupted error
@@ -282,18 +280,17 @@ func (r *reverts) execute(run *revertRun, plan *revertPlan, caller revertCaller)
 	}
 }
 
-// canUndo reports whether the revisions of a result are known to contain only its own writes.
-func canUndo(written revert.Result) bool {
-	return written.Writes() > 0 && !written.Shared && !written.Uncertain
-}
-
-// prepareUndo records what the undo must consist of, because a restore can give the same numbers to other revisions.
-func (r *reverts) prepareUndo(caller revertCaller, prefix []byte, result *revertResult) {
-	undo, err := r.planUndo(r.ctx, caller, prefix, result)
+// prepareUndo offers an undo, unless that would also undo a write of another client. shared is Result.Shared. It records
+// what the undo must consist of, because a restore can give the same numbers to other revisions.
+func (r *reverts) prepareUndo(caller revertCaller, plan *revertPlan, shared bool, result *revertResult) {
+	undo, err := r.planUndo(r.ctx, caller, plan.preview.Prefix, result)
 	if err != nil {
 		return // no undo is offered
 	}
 	defer undo.Close()
+	if shared && !undo.undoes(plan) {
+		return
+	}
 
 	result.undoID = undo.ID()
 	result.Undoable = true

@@ -76,7 +76,8 @@ export function unknownText({preview}) {
 
 function undoSentence(result) {
   if (result.undoable || (writesOf(result) === 0 && !result.uncertain)) return null;
-  return ` There is no undo, because the revisions after ${result.base} may also contain writes of other clients.`;
+  return [` There is no undo, because other clients may have written these keys too. Reverting them to revision ${result.base}`,
+    ' would undo their writes as well.'];
 }
 
 // resultText describes a revert that has ended.

@@ -205,6 +205,27 @@ func TestRevert_noUndoAfterConcurrentWrite(t *testing.T) {
 	p.assertNoErrors()
 }
 
+func TestRevert_undoDespiteWritesElsewhere(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	place := m.deleteMany(2000)
+	slow := startThrottle(t, m, throttleLimit)
+	p := openConsole(t, slow.consoleLink(), place)
+
+	p.click("button", "revert to this revision")
+	p.confirmRevert("2,000 keys")
+	p.awaitMidway()
+	m.run("put", "/elsewhere", "value")
+	slow.release()
+
+	p.click("button", "^undo the revert$")
+	p.confirmRevert("2,000 keys")
+	p.awaitText("deleted 2,000")
+	if got := m.run("get", "--prefix", "/", "--keys-only"); got != "/elsewhere" {
+		t.Errorf("after the undo, the keys are %.200q", got)
+	}
+	p.assertNoErrors()
+}
+
 // addWriter adds a user with the password "pw", who may read and write one prefix.
 func (m *member) addWriter(name, prefix string) {
 	m.t.Helper()
