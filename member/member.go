@@ -181,6 +181,7 @@ type Member struct {
 	snapshots      atomic.Int32              // being read
 	lastSnapshotAt atomic.Pointer[time.Time] // when one was last read completely; &created if never
 	created        time.Time
+	readersUntil   atomic.Int64 // a time.Duration since created; see hasSerializableReaders
 	backups        atomic.Pointer[func() *conclavepb.BackupReport]
 	hashLock       chanMutex
 

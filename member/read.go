@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -17,10 +18,22 @@ func (m *Member) awaitReadable(ctx context.Context, serializable bool) error {
 	if err := m.Shown(ctx); err != nil {
 		return err
 	}
-	if serializable {
-		return m.requireLeaderContact(ctx)
+	if !serializable {
+		return m.linearize(ctx)
 	}
-	return m.linearize(ctx)
+
+	if !auth.IsMember(ctx) { // a liveness probe does not care how current the state is
+		m.readersUntil.Store(int64(time.Since(m.created) + readerTimeout))
+	}
+	return m.requireLeaderContact(ctx)
+}
+
+// readerTimeout is for how long after a serializable read a member expects another one.
+const readerTimeout = time.Minute
+
+// hasSerializableReaders reports whether a client has made a serializable read within readerTimeout.
+func (m *Member) hasSerializableReaders() bool {
+	return time.Since(m.created) < time.Duration(m.readersUntil.Load())
 }
 
 // linearize returns when this member's state contains everything that any member acknowledged

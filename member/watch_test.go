@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -47,6 +48,35 @@ func TestMember_awaitsCommits(t *testing.T) {
 	defer cancel()
 	writer.Go(func() { _, _ = f.Put(ctx, &pb.PutRequest{Key: []byte("k")}) })
 	testkit.Until(t, "the write counts", f.AwaitsCommits)
+}
+
+func TestMember_awaitsCommitsForSerializableReaders(t *testing.T) {
+	f := startCluster(t, 1)[0]
+	ctx := testContext(t)
+	testkit.Until(t, "nothing waits", func() bool { return !f.AwaitsCommits() })
+
+	read := func(ctx context.Context, serializable bool) {
+		t.Helper()
+		if _, err := f.Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: serializable}); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	read(ctx, false)
+	read(auth.AsMember(ctx), true)
+	if f.hasSerializableReaders() {
+		t.Error("a linearizable read or a probe counts as a serializable reader")
+	}
+
+	read(ctx, true)
+	if !f.hasSerializableReaders() || !f.AwaitsCommits() {
+		t.Error("a serializable read does not count")
+	}
+
+	f.readersUntil.Add(-int64(readerTimeout))
+	if f.hasSerializableReaders() {
+		t.Error("a serializable read still counts after readerTimeout")
+	}
 }
 
 // Watches on all members see each write once and in order, no matter which member accepted it.

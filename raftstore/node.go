@@ -102,8 +102,8 @@ type Config struct {
 	// Retain returns the index of the first entry that a reader of AppliedEntry still needs, 0 for
 	// none. The log keeps up to 512 MiB for it. May be nil.
 	Retain func() uint64
-	// CommitAwaited reports whether a write or a watch on this member waits for entries to be
-	// committed. If none does, the leader may send the commit index with its next append, up to
+	// CommitAwaited reports whether this member has clients that should see a commit at once, such
+	// as a write or a watch. If it has none, the leader may send the commit index with its next append, up to
 	// 10 ms later. Linearizable reads never wait for that. It must not block. Nil means always.
 	CommitAwaited func() bool
 	// BeginCommit asks the owner of the Machine to write the state file now, because another member waits for
