@@ -3,9 +3,9 @@ package lease
 const (
 	// maxAhead is the most leases for which deadlines are replicated ahead, because they may all be in one entry.
 	maxAhead = 16 << 10
-	// maxAheadTTL is the longest TTL, in seconds, for which a deadline is replicated ahead. Clients renew after a
-	// third of the TTL, so with a longer one, the next renewal would need an entry anyway.
-	maxAheadTTL = 12
+	// maxAheadTTL is the longest TTL, in seconds, for which a deadline is replicated ahead. etcd's Go client renews
+	// after a third of the TTL, rounded up to its next tick of 0.5 s. For 11 s, that is 4 s, which needs an entry anyway.
+	maxAheadTTL = 10
 	// scannedPerMilli bounds how many leases extendAhead visits in a millisecond of the clock, however many entries there are.
 	scannedPerMilli = 64
 )

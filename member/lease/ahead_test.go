@@ -35,7 +35,7 @@ func TestExtendAhead_whichLeases(t *testing.T) {
 		{"too many leases", maxAhead + 1, 10, 3500, 0},
 		{"too early to save the next entry", 100, 10, 2500, 0},
 		{"too late for the bound on expiry", 100, 10, 3501, 0},
-		{"a TTL that is too long to save an entry", 100, 60, 3500, 0},
+		{"a TTL that is too long to save an entry", 100, 11, 3500, 0},
 	} {
 		if got := len(newRenewedLessor(t, c.leases, c.ttl).extendAhead(c.clock)); got != c.wantEntries {
 			t.Errorf("%s: %d leases are extended, want %d", c.name, got, c.wantEntries)
