@@ -80,6 +80,17 @@ var reportRows = []reportRow{
 		{label: "put to event with 1,000 watches, without etcd's client, p99 ms", value: 2},
 		{label: "events/s"},
 	}},
+	{name: "fanout-raw-at-50", systems: bothSystems, adjust: scaleDuration(1.5), onCluster: fanout{raw: true, pace: 50}.once, lines: []reportLine{
+		{label: "the same at 50 puts/s, p99 ms", value: 2, digits: 1, target: target{limit: 0.5}},
+		{label: "events/s"},
+	}},
+	{name: "follower-read", systems: bothSystems, onCluster: followerRead, lines: []reportLine{
+		{label: "put until a serializable read at a follower sees it, ms", digits: 2, target: target{limit: 0.8}},
+		{label: "first reads after the put that lack it, %", value: 1},
+	}},
+	{name: "follower-watch", systems: bothSystems, onCluster: followerWatch, lines: []reportLine{
+		{label: "put until a watch at each follower has the event, ms", digits: 2, target: target{limit: 0.8}},
+	}},
 	{name: "cluster", systems: bothSystems, adjust: kubernetesAt(0.02), standalone: clusterCost, lines: []reportLine{
 		{label: "server CPU under the Kubernetes load, cores", digits: 2, target: target{limit: 0.55}, chart: costChart},
 		{label: "resident memory of a member, MiB", value: 1, target: target{limit: 0.8}, chart: costChart},
