@@ -24,7 +24,7 @@ func followerRead(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float6
 	reader := pb.NewKVClient(followers[0].conn)
 
 	lacked := 0
-	delays, err := b.timePuts(ctx, leader, func(ctx context.Context, revision int64) error {
+	delays, err := b.timeUntilSeen(ctx, leader, func(ctx context.Context, revision int64) error {
 		for reads := 0; ; reads++ {
 			resp, err := reader.Range(ctx, &pb.RangeRequest{Key: followerKey, Serializable: true})
 			if err != nil || resp.Header.Revision >= revision {
@@ -55,7 +55,7 @@ func followerWatch(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float
 		}
 	}
 
-	delays, err := b.timePuts(ctx, leader, func(_ context.Context, revision int64) error {
+	delays, err := b.timeUntilSeen(ctx, leader, func(_ context.Context, revision int64) error {
 		for _, watch := range watches {
 			if err := awaitEvent(watch, revision); err != nil {
 				return err
@@ -96,9 +96,9 @@ func awaitEvent(watch pb.Watch_WatchClient, revision int64) error {
 	}
 }
 
-// timePuts puts followerKey once in each followerPutInterval of -duration. It returns the time from the start of each put
+// timeUntilSeen puts followerKey once in each followerPutInterval of -duration. It returns the time from the start of each put
 // until awaitSeen has returned for its revision.
-func (b *bench) timePuts(ctx context.Context, leader *member, awaitSeen func(context.Context, int64) error) ([]time.Duration, error) {
+func (b *bench) timeUntilSeen(ctx context.Context, leader *member, awaitSeen func(context.Context, int64) error) ([]time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.duration+opTimeout)
 	defer cancel()
 	writer := pb.NewKVClient(leader.conn)
