@@ -135,7 +135,7 @@ var skipAdvice = map[revert.Reason]string{
 	revert.Conflict:     "For a new preview, run the original command again.",
 	revert.TooLarge:     "Write such keys with conclave put, or raise that flag on the members.",
 
-	revert.Live: "Change or delete such objects with kubectl; conclave get --rev or conclave snapshot get shows the old ones. " +
+	revert.Live: "Change or delete such objects with kubectl; to see an old one, pass --rev to conclave get. " +
 		"conclave revert overwrites only a single ConfigMap or Secret that you name without --prefix, and that has the same UID and owners.",
 	revert.Controlled:   "Controllers create such objects as needed.",
 	revert.OwnerSkipped: "Kubernetes would delete such objects again.",
