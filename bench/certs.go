@@ -57,7 +57,7 @@ func writeLeaf(dir, user string, ca *x509.Certificate, signer *ecdsa.PrivateKey)
 		Subject:   pkix.Name{CommonName: user},
 		NotBefore: ca.NotBefore, NotAfter: ca.NotAfter, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		DNSNames:    []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		DNSNames:    []string{"localhost", "*." + srvDomain}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 	}
 
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -51,6 +51,7 @@ type cluster struct {
 	secret      string   // cluster secret file, used instead of certs; may be empty
 	memory      int      // bytes for each member and command; 0: no limit
 	flags       []string // further flags of each member; {data} stands for its data directory
+	find        []string // flags by which the members find each other; nil: a static list
 	members     []*member
 	helpers     []*process // other processes that end with the cluster
 	cgroups     []*testproc.Cgroup
@@ -220,8 +221,11 @@ func (k *cluster) arguments(m *member) []string {
 	}
 	urls := testproc.URLs{ClientURL: scheme + m.client, PeerURL: scheme + m.peer, ListenPeerURL: scheme + cmp.Or(m.listen, m.peer)}
 	args := append(urls.Flags(m.name, m.data), "--initial-cluster-state", m.state)
-	initial := testproc.InitialCluster(k.members, func(m *member) (string, string) { return m.name, scheme + m.peer })
-	args = append(args, "--initial-cluster", initial, "--initial-cluster-token", "bench-"+k.system)
+	args = append(args, k.find...)
+	if k.find == nil {
+		initial := testproc.InitialCluster(k.members, func(m *member) (string, string) { return m.name, scheme + m.peer })
+		args = append(args, "--initial-cluster", initial, "--initial-cluster-token", "bench-"+k.system)
+	}
 	if k.secret != "" {
 		args = append(args, "--cluster-secret-file", k.secret)
 	} else {

@@ -27,6 +27,10 @@
 // With -leases-and-lists, report measures the rows of renewals.go and lists.go instead, and sends
 // their requests from its own process. With -earlier, its table has a column for another binary.
 //
+// With -forming, report measures the rows of forming.go: the time from the start of the third host
+// until that host acknowledges a put, and the return of a wiped host. It runs in its own network and
+// mount namespaces, where conclave's DNS server is the system's resolver for etcd too.
+//
 // The rows of api are short, so it sends their requests from its own process, and a fixed number of
 // them. A row that writes is also charged with what the members do in the time of -deferred after
 // it, such as database commits.

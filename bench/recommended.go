@@ -93,20 +93,24 @@ func (b *bench) startWithBuiltInCA(ctx context.Context, k *cluster) error {
 		return err
 	}
 
-	data := k.members[0].data
 	for _, user := range []string{rootUser, plainUser} {
-		// The command gets the outer context, because it can take longer than await allows one attempt.
-		err := await(ctx, k.system+" to issue a certificate", func(context.Context) error {
-			if _, err := os.Stat(filepath.Join(data, "pki", "client-ca.pem")); err != nil {
-				return err
-			}
-			return errorOf(k.command(ctx, "cert", "issue", user, "--cluster-secret-file", k.secret, "--data-dir", data, "--out", k.dir, "--force"))
-		})
-		if err != nil {
+		if err := k.issueCertificate(ctx, user); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// issueCertificate waits until the first member has the built-in CA, and writes a user's certificate to k.dir.
+func (k *cluster) issueCertificate(ctx context.Context, user string) error {
+	data := k.members[0].data
+	// The command gets the outer context, because it can take longer than await allows one attempt.
+	return await(ctx, k.system+" to issue a certificate", func(context.Context) error {
+		if _, err := os.Stat(filepath.Join(data, "pki", "client-ca.pem")); err != nil {
+			return err
+		}
+		return errorOf(k.command(ctx, "cert", "issue", user, "--cluster-secret-file", k.secret, "--data-dir", data, "--out", k.dir, "--force"))
+	})
 }
 
 func (k *cluster) generateSecret(ctx context.Context) error {

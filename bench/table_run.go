@@ -17,10 +17,11 @@ import (
 // runReport measures every row of the comparison in one run, and writes a table and two charts.
 func runReport(ctx context.Context, args []string) error {
 	var out string
-	var leasesAndLists bool
+	var leasesAndLists, forming bool
 	o, err := parseOptions("report", defaults{systems: strings.Join(withBare, ","), rounds: 5, duration: 2 * time.Second, more: func(set *flag.FlagSet, o *options) {
 		recommendedFlag(set, o)
 		set.BoolVar(&leasesAndLists, "leases-and-lists", false, "measure lease renewals and lists instead of the main loads")
+		set.BoolVar(&forming, "forming", false, "measure how fast a cluster forms instead of the main loads; needs root or user namespaces")
 		set.DurationVar(&o.fsyncDelay, "fsync-delay", 0, "time added to every fsync of every server; needs root and FUSE")
 		set.StringVar(&out, "out", "", "directory for table.md, cost.svg and throughput.svg (required)")
 		set.StringVar(&o.loads, "rows", "", "rows to measure, comma separated (default: all); the same as -loads")
@@ -44,6 +45,9 @@ func runReport(ctx context.Context, args []string) error {
 	if leasesAndLists {
 		rows = slices.Concat(renewalRows, listRows)
 	}
+	if forming {
+		rows = formingRows
+	}
 	rows, err = choose(o.loads, rows, func(r reportRow) string { return r.name })
 	if err != nil {
 		return err
@@ -54,6 +58,15 @@ func runReport(ctx context.Context, args []string) error {
 	}
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return fmt.Errorf("-out %q: %w", out, err)
+	}
+
+	if forming {
+		if !slices.Contains(o.systems, conclaveSystem) || o.recommended || o.needsDisks() {
+			return errors.New("-forming needs conclave in -systems, and does not take -recommended or -fsync-delay")
+		}
+		if err := enterPrivateNetwork(); err != nil {
+			return err
+		}
 	}
 
 	return withBench(ctx, o, func(ctx context.Context, b *bench) error { return b.report(ctx, rows, out) })

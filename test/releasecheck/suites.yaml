@@ -536,6 +536,14 @@
     go run ./bench report -leases-and-lists -rounds $BENCH_ROUNDS -out bin/leases-and-lists
   sizes: {BENCH_ROUNDS: 5}
 
+- name: forming
+  group: bench
+  about: Forming a cluster by each method, and the return of a wiped host, as a table in bin/forming (namespaces, 7 minutes)
+  run: |
+    make interop-programs build
+    go run ./bench report -forming -conclave bin/conclave -rounds $BENCH_ROUNDS -out bin/forming
+  sizes: {BENCH_ROUNDS: 5}
+
 - name: whole-api
   group: bench
   about: Latency, CPU and disk writes of the whole API, compared with etcd (8 minutes)
@@ -581,6 +589,7 @@
     go run ./bench large -systems conclave -rounds 1 -duration 1s -keys 20000 -members 1 -memory 512 -loads status,doctor,console,revert,backup,restore
     go run ./bench api -systems conclave -rounds 1 -duration 1s -deferred 0
     go run ./bench report -recommended -systems conclave -rounds 1 -out bin/bench-test
+    go run ./bench report -forming -systems conclave -rounds 1 -rows srv,url-ca,wiped -out bin/bench-test
   check: {lane: main, limit: 15m}
 
 - name: recording
