@@ -45,6 +45,8 @@ type Request struct {
 	Committed *start.Commit `json:"committed,omitempty"`
 	// Join is set if the sender asks autopilot to add it.
 	Join *Join `json:"join,omitempty"`
+	// Changed says that the sender, a host without data, has a new status. Another such host then asks for it at once.
+	Changed bool `json:"changed,omitempty"`
 }
 
 // Join describes a host that asks to be added.

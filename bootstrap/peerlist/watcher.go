@@ -19,6 +19,7 @@ type Watcher struct {
 	self     bootstrap.Self
 	interval time.Duration
 	refresh  chan struct{}
+	updated  chan struct{}
 	latest   atomic.Pointer[result]
 }
 
@@ -30,7 +31,7 @@ type result struct {
 
 // NewWatcher returns a Watcher that pauses for interval between two lookups.
 func NewWatcher(source bootstrap.Source, self bootstrap.Self, interval time.Duration) *Watcher {
-	return &Watcher{source: source, self: self, interval: interval, refresh: make(chan struct{}, 1)}
+	return &Watcher{source: source, self: self, interval: interval, refresh: make(chan struct{}, 1), updated: make(chan struct{}, 1)}
 }
 
 // Run does the lookups until ctx is done.
@@ -49,6 +50,7 @@ func (w *Watcher) Run(ctx context.Context) {
 
 		// The answer must last until the next one, which may take longer.
 		w.latest.Store(&result{answer, err, time.Now().Add(3*w.interval + 2*time.Since(began))})
+		wait.Signal(w.updated)
 		wait.For(ctx, w.interval)
 	}
 }
@@ -63,6 +65,9 @@ func (w *Watcher) Latest() (bootstrap.Answer, error) {
 	}
 	return r.answer, r.err
 }
+
+// Updated returns a channel that is signaled after each lookup. It is for one receiver.
+func (w *Watcher) Updated() <-chan struct{} { return w.updated }
 
 // URLs returns the peer URLs in the latest answer.
 func (w *Watcher) URLs() (urls []string, err error) {

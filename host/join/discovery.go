@@ -14,7 +14,6 @@ import (
 	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/host/datadir"
-	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // findSelf waits until discovery lists this host, and takes its name and URLs from there.
@@ -120,7 +119,10 @@ func (c *Candidate) awaitListing(ctx context.Context) error {
 		if limit := c.h.Config.DiscoveryTimeout; !c.h.Config.Autopilot && time.Since(begun) > limit {
 			return fmt.Errorf("%w after --discovery-timeout %s: %s", bootstrap.ErrTimeout, limit, c.reason)
 		}
-		if !wait.For(ctx, listingPoll) {
+		select {
+		case <-c.watcher.Updated():
+		case <-time.After(listingPoll):
+		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"reflect"
 	"slices"
 	"strconv"
 	"sync"
@@ -25,10 +26,12 @@ import (
 )
 
 const (
-	// formingPoll and joiningPoll are the pauses between two rounds of requests.
+	// The pause between two rounds of requests doubles from minPoll to formingPoll or joiningPoll. Most waits are
+	// for a step of another host that starts at the same time, and end within milliseconds.
+	minPoll     = 2 * time.Millisecond
 	formingPoll = 200 * time.Millisecond
 	joiningPoll = 500 * time.Millisecond
-	// listingPoll is the pause between two reads of the watcher, until it lists this host.
+	// listingPoll is the longest pause between two reads of the watcher, until it lists this host.
 	listingPoll = 50 * time.Millisecond
 )
 
@@ -69,6 +72,11 @@ type Candidate struct {
 	founding     bool
 	stopWatching func()
 
+	listening   bool              // the peer port has been opened
+	announced   *formation.Status // the last one that was sent with host.Request.Changed
+	announcing  bool              // the requests of this round have host.Request.Changed
+	peerChanged chan struct{}     // signaled by a request with host.Request.Changed
+
 	answer      atomic.Pointer[start.Answer]
 	credentials atomic.Pointer[credentials]
 }
@@ -83,6 +91,7 @@ type Outcome struct {
 // New returns a Candidate for a host whose data directory is locked and loaded.
 func New(o Options) *Candidate {
 	c := &Candidate{o: o, h: o.Host, evidence: o.Host.Evidence(), self: o.Host.Self(), stopWatching: func() {}}
+	c.peerChanged = make(chan struct{}, 1)
 	c.evidence.RefusedID = o.RefusedID
 	if o.Refusal != nil {
 		c.evidence.Refusal = o.Refusal.Error()
@@ -167,6 +176,7 @@ func (c *Candidate) dropCertificates() error {
 // port meanwhile.
 func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) {
 	var timer start.Timer
+	poll := wait.Backoff{Min: minPoll}
 	for {
 		step, err := c.round(ctx)
 		switch {
@@ -208,25 +218,42 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 			c.o.OnStandby()
 		}
 
-		if err := c.pause(ctx, step); err != nil {
+		if err := c.pause(ctx, step, &poll); err != nil {
 			return step, err
 		}
 	}
 }
 
 // pause waits before the next round. It does not wait if a cluster has just been found, so that the host can
-// request to join it at once.
-func (c *Candidate) pause(ctx context.Context, step start.Step) error {
-	pause := joiningPoll
-	switch {
-	case len(step.Cluster) > 0 && len(c.last.Cluster) == 0:
-		pause = 0
-	case step.Problem.Cause == start.Forming, step.Problem.Cause == start.SilentHosts:
-		pause = formingPoll
-	}
+// request to join it at once. Founders advance by reading each other's status, so a new one ends the pause too.
+func (c *Candidate) pause(ctx context.Context, step start.Step, poll *wait.Backoff) error {
+	previous := c.last
 	c.last = step
-	wait.For(ctx, pause)
+	if len(step.Cluster) > 0 && len(previous.Cluster) == 0 {
+		return ctx.Err()
+	}
+
+	cause := step.Problem.Cause
+	poll.Max = joiningPoll
+	if cause == start.Forming || cause == start.SilentHosts {
+		poll.Max = formingPoll
+	}
+	if cause != previous.Problem.Cause || c.hasNewStatus() {
+		poll.Reset()
+	}
+
+	select {
+	case <-c.peerChanged:
+		wait.For(ctx, minPoll) // no peer can make this host spin
+	case <-time.After(poll.Next()):
+	case <-ctx.Done():
+	}
 	return ctx.Err()
+}
+
+// hasNewStatus reports whether the other founders can read a status that this host has not announced to them.
+func (c *Candidate) hasNewStatus() bool {
+	return c.listening && c.needsConsent() && !reflect.DeepEqual(c.announced, &c.evidence.Ticket)
 }
 
 // round asks all hosts once, and stores and publishes the decision.
@@ -275,6 +302,9 @@ func (c *Candidate) decide(ctx context.Context) (step start.Step, err error) {
 
 	c.size = c.lookUp()
 	c.publish(c.last.Formation.Plan)
+	if c.announcing = c.hasNewStatus(); c.announcing {
+		c.announced = new(c.evidence.Ticket)
+	}
 	c.h.Survey(ctx, c.credentials.Load().client, e, host.SurveyOptions{Request: c.request, StopWhen: c.sufficesToJoin})
 	if ctx.Err() != nil {
 		return step, ctx.Err()
@@ -303,6 +333,7 @@ func (c *Candidate) Record() *start.Record {
 
 // request returns the request for a peer. It asks to join only at the cluster that the last round has chosen.
 func (c *Candidate) request(peerURL string) (r host.Request) {
+	r.Changed = c.announcing
 	i := slices.IndexFunc(c.last.Cluster, func(p start.Peer) bool { return p.URL == peerURL })
 	if cfg := c.h.Config; cfg.Autopilot && i >= 0 {
 		r.Incarnation = c.last.Cluster[i].Incarnation

@@ -9,6 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
@@ -86,6 +87,7 @@ func (c *Candidate) listen(ctx context.Context) (stop func(), err error) {
 	if config.AllSecure(c.self.PeerURLs) {
 		settings = func() *tls.Config { return c.credentials.Load().server }
 	}
+	c.listening = true
 	return host.ServePeers(listeners, settings, c), nil
 }
 
@@ -95,7 +97,12 @@ func (c *Candidate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this host has no data, and is waiting to form or join a cluster", http.StatusServiceUnavailable)
 		return
 	}
-	if _, ok := host.ReadRequest(w, r); ok {
-		host.WriteAnswer(w, *c.answer.Load())
+	request, ok := host.ReadRequest(w, r)
+	if !ok {
+		return
 	}
+	if request.Changed {
+		wait.Signal(c.peerChanged)
+	}
+	host.WriteAnswer(w, *c.answer.Load())
 }
