@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -108,6 +109,9 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 	p.mesh.notifyChanged()
 	if wasDisconnected {
 		p.logConnected(s.direction())
+	}
+	if wasDisconnected && s.inbound {
+		wait.Signal(p.appeared)
 	}
 	return nil, nil
 }

@@ -17,8 +17,12 @@ import (
 
 // dialLoop keeps a connection to a peer open until ctx ends. It does not close the last
 // one: the next loop, which has other URLs, replaces it.
+//
+// A first start needs the connections of both directions, so a pause ends when the peer connects. That happens only
+// once, or two members whose connections keep breaking would wake each other without any backoff.
 func (p *Peer) dialLoop(ctx context.Context, urls []string) {
 	retry := wait.Backoff{Min: p.mesh.times.Backoff, Max: maxBackoff}
+	appeared := p.appeared
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		err := errors.New("it has no peer URLs")
 		var target string
@@ -55,7 +59,12 @@ func (p *Peer) dialLoop(ctx context.Context, urls []string) {
 				p.dialHints(ctx, target, failedAddr(err))
 			}
 		}
-		wait.For(ctx, wait.Jitter(pause))
+		select {
+		case <-appeared:
+			appeared = nil
+		case <-time.After(wait.Jitter(pause)):
+		case <-ctx.Done():
+		}
 	}
 }
 

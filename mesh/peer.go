@@ -29,7 +29,8 @@ type Peer struct {
 	sendFailures, receiveFailures prometheus.Counter // messages
 	roundTrips                    prometheus.Observer
 	drift                         prometheus.Gauge
-	activeHandlers                atomic.Int32 // its calls that are being handled
+	activeHandlers                atomic.Int32  // its calls that are being handled
+	appeared                      chan struct{} // signaled when it dials this member while it has no connection
 
 	mu             sync.Mutex
 	urls           []string
@@ -57,6 +58,7 @@ type Peer struct {
 
 func newPeer(m *Mesh, id uint64) *Peer {
 	p := &Peer{mesh: m, id: id, idString: fmt.Sprintf("%x", id), pending: map[uint64]*pendingRequest{}}
+	p.appeared = make(chan struct{}, 1)
 	m.metrics.addPeer(p)
 	return p
 }

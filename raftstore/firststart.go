@@ -26,7 +26,7 @@ const (
 	refusalGracePeriod = time.Second
 	// While too few peers have recorded a start, the member claims it again: after claimRetry,
 	// then after pauses that double up to maxClaimRetry, or as soon as a connection changes.
-	claimRetry    = 100 * time.Millisecond
+	claimRetry    = 5 * time.Millisecond
 	maxClaimRetry = 10 * time.Second
 	// claimTimeout bounds one request to one peer.
 	claimTimeout = 5 * time.Second
