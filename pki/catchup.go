@@ -20,7 +20,7 @@ import (
 // lock on the directory while it runs.
 
 const (
-	// notePollInterval is how often a member looks for such files.
+	// notePollInterval is how often an idle member looks for such files.
 	notePollInterval = 250 * time.Millisecond
 	// memberPollInterval is how often a command checks whether the member has removed one.
 	memberPollInterval = 10 * time.Millisecond
@@ -154,7 +154,8 @@ func (r *Renewer) serveCommands(ctx context.Context, c Cluster) error {
 	return r.recordNotes(ctx, c)
 }
 
-// awaitWork is awaitLedger that also returns when a command has left a file for this member.
+// awaitWork is awaitLedger that also returns when a command has left a file for this member. It looks more often at
+// first: a command leaves its note right after its catch-up, and a new cluster's first certificate is issued at once.
 func (r *Renewer) awaitWork(ctx context.Context, c Cluster, seen *ledger.View, timeout time.Duration) {
 	if r.o.ReadOnly {
 		awaitLedger(ctx, c, seen, timeout)
@@ -163,8 +164,9 @@ func (r *Renewer) awaitWork(ctx context.Context, c Cluster, seen *ledger.View, t
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	poll := r.notePoll
 	for {
-		awaitLedger(ctx, c, seen, r.notePoll)
+		awaitLedger(ctx, c, seen, poll.Next())
 		changed := c.Ledger() != seen
 		if ctx.Err() != nil || changed || len(mirrorFiles(r.o.DataDir, mirrorCatchUp, mirrorNote, mirrorRotate)) > 0 {
 			return

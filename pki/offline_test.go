@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -190,6 +191,22 @@ func TestCatchUp_runningAndStoppedMember(t *testing.T) {
 	cert := issueOffline(t, m[1], "root", 0)
 	must(t, AwaitNotes(ctx, dirs[1]))
 	wantStatus(t, m[0], ledger.Valid, "issued right after the revocation", cert)
+}
+
+func TestCatchUp_promptAfterAStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestEnv(t)
+		m, dirs := w.formCluster(1)
+		ctx, cancel := context.WithTimeout(t.Context(), notePollInterval/2)
+		done := make(chan error)
+		go func() { done <- m[0].Run(ctx, w.member(1)) }()
+		defer func() { cancel(); <-done }()
+		synctest.Wait()
+
+		must(t, CatchUp(ctx, dirs[0]))
+		issueOffline(t, m[0], "root", 0)
+		must(t, AwaitNotes(ctx, dirs[0]))
+	})
 }
 
 func TestRevoke_namesTheOthersOfTheHolder(t *testing.T) {

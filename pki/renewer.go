@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/internal/renewals"
@@ -80,7 +81,7 @@ type RenewerOptions struct {
 type Renewer struct {
 	o           RenewerOptions
 	trustDomain string
-	notePoll    time.Duration // how often Run looks for files from offline commands
+	notePoll    wait.Backoff // how often Run looks for files from offline commands
 
 	mu      sync.Mutex // serializes the writers of ring
 	ring    atomic.Pointer[keyring]
@@ -122,7 +123,8 @@ func NewRenewer(o RenewerOptions) (*Renewer, error) {
 	}
 
 	certificate.LogTo(o.Log)
-	r := &Renewer{o: o, notePoll: notePollInterval, swapped: make(chan struct{}), certified: make(chan struct{})}
+	r := &Renewer{o: o, swapped: make(chan struct{}), certified: make(chan struct{})}
+	r.notePoll = wait.Backoff{Min: memberPollInterval, Max: notePollInterval}
 	if err := r.loadHostKey(); err != nil {
 		return nil, err
 	}

@@ -418,7 +418,7 @@ func TestRun_renewsAndStops(t *testing.T) {
 
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan error, 1)
-		r.notePoll = time.Hour // the test spans weeks
+		r.notePoll.Min, r.notePoll.Max = time.Hour, time.Hour // the test spans weeks
 		go func() { done <- r.Run(ctx, w.member(1)) }()
 		<-r.Certified()
 
@@ -473,7 +473,7 @@ func TestRun_retriesProposals(t *testing.T) {
 
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan error, 1)
-		r.notePoll = time.Hour // the test spans weeks
+		r.notePoll.Min, r.notePoll.Max = time.Hour, time.Hour // the test spans weeks
 		go func() { done <- r.Run(ctx, w.member(1)) }()
 
 		time.Sleep(10 * time.Minute)
