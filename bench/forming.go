@@ -28,8 +28,8 @@ var formingRows = []reportRow{
 	formation{find: byStaticList}.row("static"),
 	formation{find: bySRVRecords}.row("srv"),
 	formation{find: byDiscoveryURL}.row("url"),
-	formation{find: byStaticList, builtInCA: true}.row("static-ca"),
-	formation{find: bySRVRecords, builtInCA: true}.row("srv-ca"),
+	formation{find: byStaticList, builtInCA: true, clusterSize: true}.row("static-ca"),
+	formation{find: bySRVRecords, builtInCA: true, clusterSize: true}.row("srv-ca"),
 	formation{find: byDiscoveryURL, builtInCA: true}.row("url-ca"),
 	{name: "wiped", systems: []string{conclaveSystem}, standalone: returnOfWipedHost, lines: []reportLine{
 		{label: "start of a wiped host until it votes, s", digits: 1, target: target{limit: 3, absolute: true}},
@@ -40,8 +40,10 @@ var formingRows = []reportRow{
 type formation struct {
 	// find starts what the hosts need to find each other, and sets their flags for it.
 	find func(context.Context, *bench, *cluster) error
-	// builtInCA gives conclave a cluster secret and --cluster-size instead of certificates.
+	// builtInCA gives conclave a cluster secret instead of certificates.
 	builtInCA bool
+	// clusterSize gives it --cluster-size too. A discovery URL has its own size.
+	clusterSize bool
 }
 
 func (f formation) row(name string) reportRow {
@@ -103,8 +105,11 @@ func (f formation) prepare(ctx context.Context, b *bench, system string) (*clust
 	if err != nil {
 		return nil, err
 	}
+	if f.clusterSize && system != etcdSystem {
+		k.flags = append(k.flags, "--cluster-size", strconv.Itoa(len(k.members)))
+	}
 	if f.builtInCA && system != etcdSystem {
-		k.flags = append(k.flags, "--host-key-file", "{data}.key", "--cluster-size", strconv.Itoa(len(k.members)))
+		k.flags = append(k.flags, "--host-key-file", "{data}.key")
 		if err := k.generateSecret(ctx); err != nil {
 			return nil, err
 		}
