@@ -19,7 +19,8 @@ import (
 // one: the next loop, which has other URLs, replaces it.
 //
 // A first start needs the connections of both directions, so a pause ends when the peer connects. That happens only
-// once, or two members whose connections keep breaking would wake each other without any backoff.
+// once, and only before the first successful dial. Otherwise, two members whose connections keep breaking would wake
+// each other without any backoff.
 func (p *Peer) dialLoop(ctx context.Context, urls []string) {
 	retry := wait.Backoff{Min: p.mesh.times.Backoff, Max: maxBackoff}
 	appeared := p.appeared
@@ -37,6 +38,7 @@ func (p *Peer) dialLoop(ctx context.Context, urls []string) {
 			}
 			if err == nil {
 				retry.Reset()
+				appeared = nil
 				if s.awaitClose(ctx) {
 					attempt-- // the same URL, which is known to answer
 					continue
