@@ -267,6 +267,39 @@ func TestMesh_logsOncePerChange(t *testing.T) {
 	}
 }
 
+// The peer connects while the first dial is under way. That must not shorten a later pause.
+func TestMesh_pausesAfterALostConnection(t *testing.T) {
+	t.Parallel()
+	mayDial := make(chan struct{})
+	var dials atomic.Int32
+	a, urlA := tcpMesh(t, 1, func(c *Config) {
+		c.Times = Times{Backoff: maxBackoff}
+		c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			dials.Add(1)
+			select {
+			case <-mayDial:
+			case <-ctx.Done():
+			}
+			return new(net.Dialer).DialContext(ctx, network, addr)
+		}
+	})
+	b, urlB := tcpMesh(t, 2, nil)
+	a.SetPeers(map[uint64][]string{2: {urlB}})
+	b.SetPeers(map[uint64][]string{1: {urlA}})
+	testkit.Until(t, "the peer has connected", func() bool { return statusOf(a, 2).Inbound })
+	close(mayDial)
+	awaitConnected(t, a, 2)
+	awaitBulk(t, outboundTo(a, 2))
+
+	lost := time.Now()
+	before := dials.Load()
+	b.Close()
+	testkit.Until(t, "the next dial", func() bool { return dials.Load() > before })
+	if pause := time.Since(lost); pause < maxBackoff/4 {
+		t.Errorf("the member has dialed again after %s", pause)
+	}
+}
+
 // BenchmarkMesh_call sends requests from eight goroutines.
 func BenchmarkMesh_call(b *testing.B) {
 	one, _ := tcpPair(b)
