@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"os"
@@ -90,8 +89,8 @@ func byDiscoveryURL(ctx context.Context, b *bench, k *cluster) error {
 	}
 
 	return await(ctx, "the discovery service to create a token", func(ctx context.Context) error {
-		url, err := fetch(ctx, fmt.Sprintf("%s/new?size=%d", service, len(k.members)))
-		k.find = []string{"--discovery", url}
+		url, err := fetch(ctx, http.MethodGet, fmt.Sprintf("%s/new?size=%d", service, len(k.members)), "")
+		k.find = []string{"--discovery", strings.TrimSpace(url)}
 		return err
 	})
 }
@@ -105,22 +104,4 @@ func (b *bench) startService(k *cluster, command string, flags ...string) error 
 	}
 	k.helpers = append(k.helpers, service)
 	return nil
-}
-
-// fetch returns the text at a URL.
-func fetch(ctx context.Context, url string) (string, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return "", err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return "", err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("%s returned %s", url, response.Status)
-	}
-	text, err := io.ReadAll(response.Body)
-	return strings.TrimSpace(string(text)), err
 }

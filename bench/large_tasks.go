@@ -203,7 +203,12 @@ func (m *member) awaitTimestamp(ctx context.Context, metric string, since time.T
 
 // fetch sends an HTTP request to the member's client port, and returns the body of the response.
 func (m *member) fetch(ctx context.Context, method, path, body string) (string, error) {
-	request, err := http.NewRequestWithContext(ctx, method, "http://"+m.client+path, strings.NewReader(body))
+	return fetch(ctx, method, "http://"+m.client+path, body)
+}
+
+// fetch sends an HTTP request, and returns the body of the response.
+func fetch(ctx context.Context, method, url, body string) (string, error) {
+	request, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return "", err
 	}
@@ -215,7 +220,7 @@ func (m *member) fetch(ctx context.Context, method, path, body string) (string, 
 
 	text, err := io.ReadAll(response.Body)
 	if response.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("%s: %s: %s", path, response.Status, text)
+		return "", fmt.Errorf("%s: %s: %s", url, response.Status, text)
 	}
 	return string(text), err
 }

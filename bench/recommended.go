@@ -101,7 +101,7 @@ func (b *bench) startWithBuiltInCA(ctx context.Context, k *cluster) error {
 	return nil
 }
 
-// issueCertificate waits until the first member has the built-in CA, and writes a user's certificate to k.dir.
+// issueCertificate waits until m1 has the built-in CA, and writes a user's certificate to k.dir.
 func (k *cluster) issueCertificate(ctx context.Context, user string) error {
 	data := k.members[0].data
 	// The command gets the outer context, because it can take longer than await allows one attempt.
