@@ -30,6 +30,7 @@ type bucket struct {
 	data    map[string][]byte // without markers
 	count   requestCounts
 	latency time.Duration // of each request
+	perByte time.Duration // that an upload takes in addition
 	slow    string        // the page with this name takes slowPage
 	locked  bool
 }
@@ -105,6 +106,9 @@ func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(s
 
 func (b *bucket) PutObject(ctx context.Context, name string, from io.ReadSeeker, _ int64) error {
 	data, err := io.ReadAll(from)
+	if b.perByte > 0 {
+		wait.For(ctx, time.Duration(len(data))*b.perByte)
+	}
 	if err = errors.Join(err, b.request(ctx, &b.count.Put)); err == nil {
 		b.set(name, data)
 	}

@@ -96,6 +96,10 @@ func (l workload) count(t *testing.T, warmUp, span time.Duration) (r requestCoun
 			p.addMerged(l.objects)
 			time.Sleep(2 * day)
 			w.hasKeeper = true
+
+			// Otherwise, an upload and a pass of the upkeep happen at the same instant. If the pass then sees
+			// the segment before its local copy, it reads the segment, and the count depends on the scheduler.
+			w.bucket.perByte = time.Nanosecond
 		})
 
 		m := keeperMember{simMember: w.members[0], record: l.record}
