@@ -182,13 +182,13 @@ func TestHTTP_commandLineHasNoSecrets(t *testing.T) {
 func TestVersion_fieldsAndOrder(t *testing.T) {
 	f := start(t, "http", nil)
 	_, body, _ := get(t, http.MethodGet, f.addr(), "/version")
-	if want := `{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0","conclave":"0.8.0"}`; body != want {
+	if want := `{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0","conclave":"0.9.0"}`; body != want {
 		t.Errorf("got %s, want %s", body, want)
 	}
 	unknown := notDecided
 	f.backend.version.Store(&unknown)
 	_, body, _ = get(t, http.MethodGet, f.addr(), "/version")
-	if want := `{"etcdserver":"3.7.1","etcdcluster":"not_decided","storage":"unknown","conclave":"0.8.0"}`; body != want {
+	if want := `{"etcdserver":"3.7.1","etcdcluster":"not_decided","storage":"unknown","conclave":"0.9.0"}`; body != want {
 		t.Errorf("got %s, want %s", body, want)
 	}
 }

@@ -7,7 +7,7 @@
 name: conclave
 
 x-image: &image
-  image: ${CONCLAVE_IMAGE:-localhost/conclave:0.8.0}
+  image: ${CONCLAVE_IMAGE:-localhost/conclave:0.9.0}
 
 x-member: &member
   <<: *image

@@ -9,7 +9,7 @@
 name: conclave-autopilot
 
 x-image: &image
-  image: ${CONCLAVE_IMAGE:-localhost/conclave:0.8.0}
+  image: ${CONCLAVE_IMAGE:-localhost/conclave:0.9.0}
 
 services:
   conclave:

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   podSelector:
     matchLabels:

@@ -6,9 +6,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
   annotations:
-    checksum/pod: 744c84a12c9bcdd657e94a259c19a0cef27287f0de3fe779db916ae06f4dfe0e # tells the next upgrade whether it restarts pods
+    checksum/pod: 87348c849e2abdd951da10031cbf260c8b50788bef2ea4d34857bf8f9fe57007 # tells the next upgrade whether it restarts pods
 spec:
   replicas: 3
   serviceName: conclave-peers
@@ -25,7 +25,7 @@ spec:
       labels:
         app.kubernetes.io/name: conclave
         app.kubernetes.io/instance: conclave
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0"
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: conclave-tmp
     spec:
@@ -57,7 +57,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: conclave
-          image: "localhost/conclave:0.8.0"
+          image: "localhost/conclave:0.9.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

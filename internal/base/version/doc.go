@@ -3,7 +3,7 @@
 package version
 
 // Conclave is the version of this program.
-const Conclave = "0.8.0"
+const Conclave = "0.9.0"
 
 // The versions reported to etcd clients, which detect features by them; pure
 // semantic versions without a suffix.
