@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/api/relay"
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/effect"
 	"github.com/conclave-kv/conclave/auth/wanted"
@@ -22,6 +23,7 @@ type accessService struct {
 	authn        authenticator
 	audit        *auditor // nil: nothing is recorded
 	watches      *openWatches
+	relay        *relay.Relay
 	certificates *certificates // nil without the built-in CA
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -18,6 +19,13 @@ import (
 func (s *accessService) Preview(ctx context.Context, r *conclavepb.AccessPreviewRequest) (*conclavepb.AccessPreviewResponse, error) {
 	if err := s.authn.backend.Confirm(ctx, conclavepb.Access_Preview_FullMethodName, r); err != nil {
 		return nil, err
+	}
+
+	enables := func(c *conclavepb.AccessChange) bool { return c.GetAuthEnable() != nil }
+	if slices.ContainsFunc(r.GetChanges(), enables) {
+		if err := s.relay.CheckEnableAuth(ctx); err != nil {
+			return nil, err
+		}
 	}
 
 	self, err := s.Check(ctx, nil)

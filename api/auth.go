@@ -96,6 +96,9 @@ func (s authService) Authenticate(ctx context.Context, r *pb.AuthenticateRequest
 }
 
 func (s authService) AuthEnable(ctx context.Context, r *pb.AuthEnableRequest) (*pb.AuthEnableResponse, error) {
+	if err := s.relay.CheckEnableAuth(ctx); err != nil {
+		return nil, err
+	}
 	return relay.ChangeAuth(ctx, s.relay, pb.Auth_AuthEnable_FullMethodName, r, s.UserBackend.AuthEnable)
 }
 

@@ -121,7 +121,7 @@ func (s *Server) register(servers registrars, enc *accountingCodec, m *meter) {
 	grpc_health_v1.RegisterHealthServer(servers, s.health)
 
 	conclavepb.RegisterMembershipServer(servers, cluster)
-	access := &accessService{backend: b, authn: authn, audit: s.audit, watches: watches}
+	access := &accessService{backend: b, authn: authn, audit: s.audit, watches: watches, relay: s.relay}
 	conclavepb.RegisterAccessServer(servers, access)
 	conclavepb.RegisterDebugServer(servers, &debugService{
 		backend: b, header: b.Header, relay: s.relay, ready: o.Ready, watches: watches, trouble: &m.refusals.recent,

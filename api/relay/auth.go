@@ -14,6 +14,24 @@ import (
 
 var errNotReplicated = errcode.New(problem.NotReplicated, codes.DeadlineExceeded, "etcdserver: the followed cluster has done it, and it is not in force here yet: wait until conclave follow has copied it")
 
+var errEnableAuth = errcode.New(problem.FollowAuth, codes.FailedPrecondition,
+	"etcdserver: cannot enable authentication while this cluster follows another one, because that can lock all clients out of the source: cut over first")
+
+// CheckEnableAuth refuses to enable authentication while rl is Active. The source would enable it, and may be unable
+// to identify anybody then, not even the replicator: it does not share this cluster's CA.
+func (rl *Relay) CheckEnableAuth(ctx context.Context) error {
+	if !rl.Active() {
+		return nil
+	}
+	if err := rl.Member.Shown(ctx); err != nil { // until then, the setting is not that of the source
+		return err
+	}
+	if !rl.Member.AuthView().Enabled() {
+		return errEnableAuth
+	}
+	return nil
+}
+
 // ChangeAuth changes users or roles. While rl is Active, it does so in the source, and waits until the
 // change has been replicated to this member. Otherwise it calls local.
 func ChangeAuth[Q proto.Message, T any, A response[T]](ctx context.Context, rl *Relay, method string, req Q, local func(context.Context, Q) (A, error)) (A, error) {

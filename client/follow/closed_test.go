@@ -140,6 +140,7 @@ func TestRun_closedClusterFollowsClosedSource(t *testing.T) {
 
 			m.follow()
 			m.awaitUsers(admins...)
+			m.must(m.cluster.AuthEnable(t.Context())) // it changes nothing, so it is not refused
 			m.cutOver()
 			if n := m.warnings(); n != 0 {
 				t.Errorf("%d warnings about authentication, want none", n)

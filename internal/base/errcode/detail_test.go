@@ -64,7 +64,7 @@ func TestReasons_areInTheReference(t *testing.T) {
 		problem.EvictsItself, problem.Evicted, problem.EvictsUnknown, problem.NothingToRetire, problem.CAExpiresSoon,
 		problem.CAIsRoot, problem.CAIsActive, problem.BadLifetime, problem.CertificateQuota, problem.FollowCopying,
 		problem.FollowNotEmpty, problem.FollowsOther, problem.FollowEnded, problem.NotReplicated, problem.DefragOutrun,
-		problem.ValueLost, problem.DataDamaged,
+		problem.ValueLost, problem.DataDamaged, problem.FollowAuth,
 	} {
 		info := status.Convert(New(code, codes.Unknown, "text")).Details()[0].(*errdetails.ErrorInfo)
 		if !strings.Contains(string(page), "| `"+info.GetReason()+"` |") {

@@ -37,6 +37,7 @@ const (
 	FollowNotEmpty   Code = "follow-not-empty"
 	FollowsOther     Code = "follows-other"
 	FollowEnded      Code = "follow-ended"
+	FollowAuth       Code = "follow-auth"
 	NotReplicated    Code = "not-replicated"
 	DefragOutrun     Code = "defrag-outrun"
 	ValueLost        Code = "value-lost"

@@ -19,6 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
@@ -123,6 +124,9 @@ func (a *admission) checkEnforced() error {
 	}
 
 	refusal := problem.New("auth-required", "nothing was changed: authentication is disabled, so a certificate of %q would have full access", a.user)
+	if _, err := enableChange().Findings(a.s, a.cl); errcode.Of(err) == problem.FollowAuth {
+		return refusal.With(session.Explain(a.s.CLI.App, err).Remedies...)
+	}
 	if a.before.Auth.User(auth.Root) == nil {
 		refusal = refusal.With(problem.Do("add the user that authentication requires").Run("user", "add", auth.Root, "--role", auth.Root, "--no-password"))
 	}

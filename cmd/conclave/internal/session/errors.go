@@ -36,6 +36,9 @@ var serverProblems = []problem.Problem{
 	problem.New(problem.FollowCopying, "this cluster follows another one, and the initial copy is incomplete").With(
 		problem.Do(`wait for the copy; the output of "conclave follow" shows its progress`)),
 	problem.New(problem.FollowsOther, "this cluster already follows a different source"),
+	problem.New(problem.FollowAuth, "cannot enable authentication while this cluster follows another one, because that can lock all clients out of the source").With(
+		problem.Do(`move the clients to this cluster, and run your "conclave follow" command again with --cut-over (docs/etcd.md)`),
+		problem.Then("repeat this command")),
 	problem.New(problem.NotReplicated, "the source applied the change, but it has not been replicated to this cluster yet").With(
 		problem.Do(`do not repeat the change; check that "conclave follow" is running`)),
 	problem.New(problem.DefragOutrun, "defragmentation cannot keep up with the write rate").With(
