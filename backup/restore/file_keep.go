@@ -9,65 +9,100 @@ import (
 	"strings"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
-// keptPrefix starts the names of the files that Protect has taken out of a rotation.
-const keptPrefix = "conclave-kept-"
+const (
+	// keptPrefix starts the names of the files that Protect has taken out of a rotation.
+	keptPrefix = "conclave-kept-"
+	// lastSuffix ends the name of a file that is kept only until its cluster is saved again.
+	lastSuffix = "-last.db"
+	// maxUnreadable bounds the unreadable files that are kept of one name.
+	maxUnreadable = 10
+)
 
 func isKept(path string) bool { return strings.HasPrefix(filepath.Base(path), keptPrefix) }
 
 // Protect prepares for the new snapshot at path to replace the file beside it that is named target, and to displace
 // those whose names match pattern, which may be empty. It renames those that may be the last copy of a state: the
-// newest of each other incarnation, the newest from before a rollback, and unreadable ones. It deletes nothing, and
-// returns all kept files, including those of earlier calls.
-func Protect(ctx context.Context, path, target, pattern string) (kept []string, err error) {
+// newest of each other incarnation, the newest from before a rollback, and unreadable ones. It deletes nothing.
+func Protect(ctx context.Context, path, target, pattern string) error {
 	dir := filepath.Dir(path)
 	displaced, err := listFiles(dir, func(name string) bool {
 		matches, _ := filepath.Match(pattern, name) // the caller has validated it
 		isRotated := matches && !isKept(name) && name != filepath.Base(path)
 		return name == target || isRotated
 	})
-	if err != nil {
-		return nil, err
+	if err != nil || len(displaced) == 0 {
+		return err
 	}
 
-	if len(displaced) > 0 {
-		if err := keepUncovered(ctx, path, displaced); err != nil {
-			return nil, err
-		}
-	}
-	return listFiles(dir, isKept)
-}
-
-// keepUncovered keeps the displaced files whose state the snapshot at path may lack.
-func keepUncovered(ctx context.Context, path string, displaced []string) error {
-	saved, err := inspectFile(ctx, path, "")
+	saved, err := inspectSaved(ctx, path)
 	if err != nil {
 		return err
 	}
 
-	var atRisk []*file
+	var atRisk []*savedFile
 	for _, old := range displaced {
-		f, err := inspectFile(ctx, old, "")
+		f, err := inspectSaved(ctx, old)
 		if err != nil {
 			if err := keepUnreadable(old); err != nil {
 				return err
 			}
 		} else if !saved.covers(f) {
+			f.untilNext = filepath.Base(old) == target && !saved.sameCluster(f)
 			atRisk = append(atRisk, f)
 		}
 	}
-	return keepNewest(ctx, filepath.Dir(path), atRisk)
+	return keepNewest(ctx, dir, atRisk)
 }
 
-// covers reports whether f has the state of other, or a later one of the same incarnation.
-func (f *file) covers(other *file) bool {
-	return f.Record.ID == other.Record.ID && f.End.Revision >= other.End.Revision && f.End.Index >= other.End.Index
+// Release deletes the file that Protect kept of a cluster when another one took its name, now that the verified and
+// durable snapshot at path supersedes it. If the cluster was rolled back instead, the file stays for good. Release
+// returns the remaining kept files.
+func Release(ctx context.Context, path string) (kept []string, err error) {
+	dir := filepath.Dir(path)
+	candidates, err := listFiles(dir, func(name string) bool {
+		return isKept(name) && strings.HasSuffix(name, lastSuffix) && name != filepath.Base(path)
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	if len(candidates) > 0 {
+		saved, err := inspectSaved(ctx, path)
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range readableFiles(ctx, candidates) {
+			if err := saved.release(ctx, f); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return listFiles(dir, isKept)
 }
 
-// keepNewest keeps the files that no kept file covers. The new names depend on the content, so that
-// concurrent schedules cannot overwrite each other's.
-func keepNewest(ctx context.Context, dir string, files []*file) error {
+func (f *savedFile) release(ctx context.Context, kept *savedFile) error {
+	if !f.sameCluster(kept) {
+		return nil
+	}
+	stem, err := kept.keptStem(ctx)
+	if err != nil {
+		return err
+	}
+
+	switch {
+	case filepath.Base(kept.Path) != keptPrefix+stem+lastSuffix: // somebody else has named or changed it
+		return nil
+	case f.covers(kept):
+		return os.Remove(kept.Path)
+	}
+	return keepAs(kept.Path, stem+".db") // the cluster will pass that revision again, with other data
+}
+
+// keepNewest keeps the files that no kept file covers.
+func keepNewest(ctx context.Context, dir string, files []*savedFile) error {
 	if len(files) == 0 {
 		return nil
 	}
@@ -76,19 +111,23 @@ func keepNewest(ctx context.Context, dir string, files []*file) error {
 	if err != nil {
 		return err
 	}
-	kept, _ := inspectFiles(ctx, paths, "") // an unreadable file covers nothing
+	kept := readableFiles(ctx, paths)
 
-	slices.SortFunc(files, compareFiles)
+	slices.SortFunc(files, func(a, b *savedFile) int { return compareFiles(&a.file, &b.file) })
 	for _, f := range slices.Backward(files) {
-		if slices.ContainsFunc(kept, func(k *file) bool { return k.covers(f) }) {
+		if slices.ContainsFunc(kept, func(k *savedFile) bool { return k.covers(f) }) {
 			continue
 		}
 
-		sum, err := hashFile(ctx, f.Path)
+		stem, err := f.keptStem(ctx)
 		if err != nil {
 			return err
 		}
-		if err := keepAs(f.Path, fmt.Sprintf("r%d-%s.db", f.End.Revision, sum[:16])); err != nil {
+		suffix := ".db"
+		if f.untilNext {
+			suffix = lastSuffix
+		}
+		if err := keepAs(f.Path, stem+suffix); err != nil {
 			return err
 		}
 		kept = append(kept, f)
@@ -96,13 +135,39 @@ func keepNewest(ctx context.Context, dir string, files []*file) error {
 	return nil
 }
 
-// keepUnreadable keeps a file unless it is empty. It may be intact, for example if another user owns it.
+// keptStem returns the middle of a kept file's name. It depends on the content, so that concurrent schedules cannot
+// overwrite each other's files.
+func (f *savedFile) keptStem(ctx context.Context) (string, error) {
+	sum, err := hashFile(ctx, f.Path)
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("r%d-%s", f.End.Revision, sum[:16]), nil
+}
+
+// keepUnreadable keeps a file unless it is empty. It may be intact, for example if another user owns it. Any such
+// file may be the last copy, so only a refusal can bound their number.
 func keepUnreadable(path string) error {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() == 0 {
 		return err
 	}
-	return keepAs(path, fmt.Sprintf("unreadable-%d-%s", info.ModTime().UnixNano(), filepath.Base(path)))
+
+	earlier, err := listFiles(filepath.Dir(path), func(name string) bool {
+		rest, isUnreadable := strings.CutPrefix(name, keptPrefix+"unreadable-")
+		_, original, _ := strings.Cut(rest, "-")
+		return isUnreadable && original == info.Name()
+	})
+	if err != nil {
+		return err
+	}
+	if len(earlier) >= maxUnreadable {
+		return problem.New("too-many-kept", "cannot read %q, and %d such files are already kept as %sunreadable-*", path, len(earlier), keptPrefix).With(
+			problem.Do("move that file away, and repeat the command"),
+			problem.Then("if your job encrypts or compresses the snapshot, let it write the result under another name"),
+		)
+	}
+	return keepAs(path, fmt.Sprintf("unreadable-%d-%s", info.ModTime().UnixNano(), info.Name()))
 }
 
 func keepAs(path, suffix string) error {

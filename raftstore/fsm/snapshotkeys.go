@@ -49,6 +49,21 @@ func (s *Snapshot) Position() (branch Branch, index uint64, revision int64, err 
 	return branch, index, revision, err
 }
 
+// MemberIDs returns the IDs of the cluster's members, in hexadecimal.
+func (s *Snapshot) MemberIDs() (ids []string, err error) {
+	err = s.view(func(tx *bbolt.Tx) error {
+		rows := tx.Bucket(bucketMembers)
+		if rows == nil {
+			return nil
+		}
+		return rows.ForEach(func(id, _ []byte) error {
+			ids = append(ids, string(id))
+			return nil
+		})
+	})
+	return ids, err
+}
+
 // Range answers a request as a member with these keys would. It reads all records of the file,
 // and keeps those in the range in memory. Errors: kv.ErrCompacted, kv.ErrFutureRevision,
 // ErrNotSnapshot.

@@ -45,6 +45,9 @@ func saveSnapshot(s *session.Session, path string) error {
 	if err = file.finish(err); err != nil {
 		return err
 	}
+	if file.path != "" {
+		releaseEarlier(s.CLI, file)
+	}
 
 	server := ""
 	if version != "" {

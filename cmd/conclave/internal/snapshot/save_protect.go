@@ -32,13 +32,20 @@ func checkProtect(c *cli.Context, file *snapshotFile) error {
 // protectEarlier protects the target and the files of --protect. It runs once the new snapshot is complete, and
 // before that replaces any file.
 func protectEarlier(c *cli.Context, file *snapshotFile) error {
-	kept, err := restore.Protect(c.Context, file.tempPath, filepath.Base(file.path), c.String(protectFlag))
+	if err := restore.Protect(c.Context, file.tempPath, filepath.Base(file.path), c.String(protectFlag)); err != nil {
+		return fmt.Errorf("nothing was saved: protect the earlier snapshots: %w", err)
+	}
+	return nil
+}
+
+// releaseEarlier deletes the kept file that the saved one supersedes, and lists the others.
+func releaseEarlier(c *cli.Context, file *snapshotFile) {
+	kept, err := restore.Release(c.Context, file.path)
 	if err != nil {
-		return fmt.Errorf("protect the earlier snapshots: %w", err)
+		session.Warn(c, fmt.Sprintf("cannot check the files conclave-kept-*: %v", err))
 	}
 	for _, path := range kept {
 		session.Warn(c, fmt.Sprintf("keeping %q, which may be the last snapshot from before the cluster was lost, restored or rolled back; "+
 			"delete it only if the cluster has all the data that you need", path))
 	}
-	return nil
 }
