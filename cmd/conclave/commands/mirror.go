@@ -49,11 +49,14 @@ func makeMirrorCommand() *cli.Command {
 func runMakeMirror(c *cli.Context) error {
 	prefix := c.String("prefix")
 	destPrefix := c.String("dest-prefix")
+	hasEmptyFlag := (c.IsSet("prefix") && prefix == "") || (c.IsSet("dest-prefix") && destPrefix == "")
 	switch {
 	case c.NArg() != 1 || c.Args().First() == "":
 		return exit.Failf(exit.BadArgs, "make-mirror takes one destination argument")
 	case c.Bool("no-dest-prefix") && destPrefix != "":
 		return exit.Failf(exit.BadArgs, "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one")
+	case c.Bool("prune") && hasEmptyFlag:
+		return exit.Failf(exit.BadArgs, "--prefix or --dest-prefix is empty, so --prune could delete unrelated keys: check for an unset variable, or omit the empty flag")
 	case c.Int64("rev") < 0:
 		return exit.Failf(exit.BadArgs, "invalid --rev %d: specify the first revision to mirror, or omit the flag to copy all keys", c.Int64("rev"))
 	case c.String("dest-password") != "" && c.String("dest-user") == "":

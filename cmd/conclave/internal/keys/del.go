@@ -7,7 +7,9 @@ import (
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
 // rangeDeleteDelay gives the user time to cancel a range deletion, as in etcdctl.
@@ -22,7 +24,7 @@ func delCommand(sink opSink) *cli.Command {
 			&cli.BoolFlag{Name: "prefix", Usage: "delete all keys with this prefix"},
 			&cli.BoolFlag{Name: "prev-kv", Usage: "return deleted key-value pairs"},
 			&cli.BoolFlag{Name: "from-key", Usage: "delete all keys greater than or equal to the key, in byte order"},
-			&cli.BoolFlag{Name: "range", Usage: "delete a range of keys without the two-second delay"},
+			&cli.BoolFlag{Name: "range", Usage: "delete a range of keys without the two-second delay; required to delete all keys with an empty key"},
 		},
 		Action: func(c *cli.Context) error {
 			op, err := delOp(c)
@@ -39,12 +41,27 @@ func delOp(c *cli.Context) (clientv3.Op, error) {
 	if err != nil {
 		return clientv3.Op{}, err
 	}
+	if err := checkAllKeys(c); err != nil {
+		return clientv3.Op{}, err
+	}
 	if c.NArg() > 1 && !c.Bool("range") {
 		waitBeforeRange(c)
 	}
 
 	opts := appendOptions(rangeOptions(keys), c, "prev-kv")
 	return clientv3.OpDelete(keys.Key, opts...), nil
+}
+
+// checkAllKeys refuses to delete all keys without --range, unless the binary runs as etcdctl.
+func checkAllKeys(c *cli.Context) error {
+	selectsAll := c.Args().First() == "" && (c.Bool("prefix") || c.Bool("from-key"))
+	if !selectsAll || c.Bool("range") || cmdline.Strict(c.App) {
+		return nil
+	}
+	return problem.New("all-keys", "nothing was deleted: the key is empty, which selects all keys").With(
+		problem.Do("specify a key, and check for an unset variable"),
+		problem.Do(`only if you mean to delete all keys, add --range: del --prefix --range ""`), // also valid in a transaction
+	)
 }
 
 func waitBeforeRange(c *cli.Context) {

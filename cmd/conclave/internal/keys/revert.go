@@ -16,6 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/printing"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/storage/timeline"
 )
 
@@ -64,6 +65,9 @@ func runRevert(c *cli.Context, openSnapshot SnapshotOpener) error {
 	if err := checkTarget(c); err != nil {
 		return err
 	}
+	if err := checkUnseen(c); err != nil {
+		return err
+	}
 
 	if j.to, err = optionalTime(c, "to"); err != nil {
 		return err
@@ -95,6 +99,18 @@ func checkTarget(c *cli.Context) error {
 		return exit.Failf(exit.BadArgs, "--backup-from requires --to or --to-rev; --to-snapshot also accepts a backup location")
 	}
 	return nil
+}
+
+// checkUnseen refuses to overwrite all keys if nobody sees a preview first.
+func checkUnseen(c *cli.Context) error {
+	previewed := !c.Bool("yes") || c.Bool("dry-run") || c.IsSet("preview-rev")
+	if c.Args().First() != "" || previewed || c.Bool("only-deleted") {
+		return nil
+	}
+	return exit.With(exit.BadArgs, problem.New("all-keys", "nothing was reverted: the prefix is empty, which selects all keys").With(
+		problem.Do("specify a prefix, and check for an unset variable"),
+		problem.Do("to revert all keys, add --dry-run, and then run the command that it prints with --yes"),
+	))
 }
 
 // noteSiblings makes the preview look for a key such as /shop-eu/a, which the prefix /shop includes.

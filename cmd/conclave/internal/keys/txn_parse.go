@@ -34,6 +34,7 @@ func parseRequest(c *cli.Context, line string) (clientv3.Op, error) {
 			return err
 		}),
 	})
+	app.Name = c.App.Name
 	app.Flags = nil
 
 	request, err := cmdline.Arrange(app, args)
