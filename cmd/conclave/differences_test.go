@@ -22,6 +22,7 @@ var differences = []difference{
 		"`-w json` prints only JSON, unless the binary runs as etcdctl", "etcdctl prints text, or mixes text with JSON"},
 	{"check perf, check datascale", "the figures differ", "they are measurements"},
 	{"completion", "the script differs", "it also completes members, users, roles and keys from the cluster"},
+	{"del, txn", "deleting all keys with an empty key requires `--range`, unless the binary runs as etcdctl", "it is usually an unset variable"},
 	{"help, options, --help", "the text differs", "conclave has more commands"},
 	{"lease revoke", "`-w protobuf` is refused with a clear error", "etcdctl prints an internal Go value"},
 	{"lease timetolive, lease keep-alive", "the exit code for a lease that does not exist is 2 instead of 0", "scripts can detect it"},
