@@ -116,10 +116,15 @@ func (a *admission) checkURI(caller effect.Caller) error {
 	return refusal
 }
 
+// unenforced reports whether the request has limited permissions, which limit nothing yet.
+func (a *admission) unenforced() bool {
+	limited := len(a.roles) > 0 && !slices.Contains(a.roles, auth.Root)
+	return limited && !a.before.Auth.Enabled()
+}
+
 // checkEnforced refuses a new credential with limited permissions while they would not limit it.
 func (a *admission) checkEnforced() error {
-	limited := len(a.roles) > 0 && !slices.Contains(a.roles, auth.Root)
-	if !limited || a.before.Auth.Enabled() {
+	if !a.unenforced() {
 		return nil
 	}
 
@@ -220,6 +225,10 @@ func (a *admission) warnAboutAccess() {
 
 	if a.own != nil {
 		warnRoleWildcards(c, *a.own, "")
+	}
+	if a.unenforced() {
+		remedy := problem.Do("see who would lose access with authentication").Run("auth", "enable", "--dry-run")
+		warn(problem.New("auth-required", "authentication is disabled, so user %q has full access until it is enabled", a.user).With(remedy))
 	}
 
 	switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,11 +54,15 @@ func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user
 	return false
 }
 
-// warnFullAccess says what a certificate without a user can do while authentication is disabled.
+// warnFullAccess says that a certificate has more access than its user while authentication is disabled.
 func warnFullAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user string) {
-	if _, err := cl.UserGet(ctx, user); errors.Is(err, rpctypes.ErrUserNotFound) && user != auth.Root {
-		session.Warn(c, fmt.Sprintf("the certificate will give full access, because authentication is disabled. "+
-			"After conclave auth enable, it will give no access to keys, because user %q does not exist", user))
+	const prefix = "the certificate will give full access, because authentication is disabled. "
+	switch found, err := cl.UserGet(ctx, user); {
+	case user == auth.Root:
+	case errors.Is(err, rpctypes.ErrUserNotFound):
+		session.Warn(c, fmt.Sprintf(prefix+"After conclave auth enable, it will give no access to keys, because user %q does not exist", user))
+	case err != nil || !slices.Contains(found.Roles, auth.Root):
+		session.Warn(c, fmt.Sprintf(prefix+"The permissions of user %q apply only after conclave auth enable", user))
 	}
 }
 
