@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
@@ -179,7 +180,8 @@ func CheckPassword(request proto.Message) error {
 	return nil
 }
 
-// UserAdd creates a user. Only the hash of the password leaves this member. As in etcd, the password may be empty.
+// UserAdd creates a user. Only the hash of the password leaves this member. As in etcd, the password of a new
+// user may be empty.
 // Errors: ErrPasswordHashOnly, ErrPasswordTooShort, ErrPasswordTooLong, ErrLoginsBusy, those of auth.Store.UserAdd.
 func (m *Member) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthUserAddResponse, error) {
 	if err := m.authorizeWrite(ctx, fsm.KindUserAdd, r); err != nil {
@@ -189,20 +191,41 @@ func (m *Member) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 		return nil, err
 	}
 
+	options, err := m.userOptions(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+
 	hash := ""
-	if !r.GetOptions().GetNoPassword() {
-		var err error
+	if !options.GetNoPassword() {
 		if hash, err = m.hashPassword(ctx, r.GetPassword()); err != nil {
 			return nil, err
 		}
 	}
 
-	hashed := &pb.AuthUserAddRequest{Name: r.GetName(), Options: r.GetOptions(), HashedPassword: hash}
+	hashed := &pb.AuthUserAddRequest{Name: r.GetName(), Options: options, HashedPassword: hash}
 	h, err := m.changeAuth(ctx, fsm.KindUserAdd, hashed)
 	if err != nil {
 		return nil, err
 	}
 	return &pb.AuthUserAddResponse{Header: h}, nil
+}
+
+// userOptions returns the options with which a user is added. If root exists without a password, an empty one leaves it
+// so, because anybody could log in with that.
+func (m *Member) userOptions(ctx context.Context, r *pb.AuthUserAddRequest) (*authpb.UserAddOptions, error) {
+	opensRoot := r.GetName() == auth.Root && !r.GetOptions().GetNoPassword() && isEmptyPassword(r.GetPassword())
+	if !opensRoot {
+		return r.GetOptions(), nil
+	}
+
+	if err := m.linearizeWithTimeout(ctx); err != nil {
+		return nil, err
+	}
+	if !m.RootCanBeSetUp() {
+		return r.GetOptions(), nil
+	}
+	return &authpb.UserAddOptions{NoPassword: true}, nil
 }
 
 // UserChangePassword changes a user's password. Errors: ErrPasswordEmpty, those of UserAdd.

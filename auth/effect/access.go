@@ -35,21 +35,53 @@ func grantsOf(v *auth.View, u *auth.User) (grants []Grant) {
 		case name == auth.Root: // it need not exist
 			grants = append(grants, Grant{Role: auth.Root})
 		case role != nil:
-			for _, p := range role.Permissions() {
-				kind := p.GetPermType()
-				grants = append(grants, Grant{
-					Role: name, Keys: SpanOf(p.GetKey(), p.GetRangeEnd()),
-					Read:  kind == authpb.Permission_READ || kind == authpb.Permission_READWRITE,
-					Write: kind == authpb.Permission_WRITE || kind == authpb.Permission_READWRITE,
-				})
-			}
-
+			grants = append(grants, PermissionGrants(name, role.Permissions())...)
 			for _, right := range role.Rights() {
 				grants = append(grants, Grant{Role: name, Right: right})
 			}
 		}
 	}
 	return grants
+}
+
+// PermissionGrants returns one grant for each permission of a role.
+func PermissionGrants(role string, permissions []*authpb.Permission) (grants []Grant) {
+	for _, p := range permissions {
+		kind := p.GetPermType()
+		grants = append(grants, Grant{
+			Role: role, Keys: SpanOf(p.GetKey(), p.GetRangeEnd()),
+			Read:  kind == authpb.Permission_READ || kind == authpb.Permission_READWRITE,
+			Write: kind == authpb.Permission_WRITE || kind == authpb.Permission_READWRITE,
+		})
+	}
+	return grants
+}
+
+// OverriddenBy tells whether a permission reads as a restriction: those around it already allow the same, and more.
+// It returns the index of one that allows more, or -1.
+func (g Grant) OverriddenBy(permissions []Grant) int {
+	if g.Read == g.Write {
+		return -1
+	}
+
+	allowsSame := false
+	allowsMore := -1
+	for i, outer := range permissions {
+		if outer == g || !outer.Keys.includes(g.Keys) {
+			continue
+		}
+		if (g.Read && outer.Read) || (g.Write && outer.Write) {
+			allowsSame = true
+		}
+		if (g.Read && outer.Write) || (g.Write && outer.Read) {
+			allowsMore = i
+		}
+	}
+
+	if !allowsSame {
+		return -1
+	}
+	return allowsMore
 }
 
 // except returns the grants that are not among others.

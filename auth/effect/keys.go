@@ -33,6 +33,11 @@ func SpanOf(key, end []byte) Span {
 
 func (s Span) endsAfter(key string) bool { return s.To == "" || s.To > key }
 
+func (s Span) includes(other Span) bool {
+	endsInside := s.To == "" || (other.To != "" && other.To <= s.To)
+	return s.From <= other.From && endsInside
+}
+
 // union merges spans, and reorders the slice.
 func union(spans []Span) (keys Keys) {
 	slices.SortFunc(spans, func(a, b Span) int { return cmp.Compare(a.From, b.From) })

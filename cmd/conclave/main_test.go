@@ -108,6 +108,7 @@ func runScripts(t *testing.T, files []string) {
 			"lifetime":  cmdLifetime,
 			"appears":   cmdAppears,
 			"killed":    cmdKilled,
+			"emptyuser": cmdEmptyUser,
 			"issuer":    cmdIssuer(t),
 
 			"agedsecret":  cmdAgedSecret,

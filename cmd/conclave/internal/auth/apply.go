@@ -13,7 +13,6 @@ import (
 
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/client"
-	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/printing"
@@ -29,7 +28,8 @@ func applyCommand() *cli.Command {
 		Usage: "Apply users, roles, permissions and limits from a file",
 		Description: "Gives each user and role that the file declares exactly what the file says, and prints each step.\n" +
 			"The format is that of --first-state. Other users and roles are listed. With --prune, they are deleted, except root.\n" +
-			"On a terminal, asks before it disables authentication, deletes a user, invalidates a certificate or locks you out.",
+			"On a terminal, asks before it disables authentication, deletes a user, invalidates a certificate or locks you out.\n" +
+			"Without a terminal, disables authentication only with --yes.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "file to apply, or - for standard input"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the steps and their effect on access, without applying them"},
@@ -109,14 +109,6 @@ func (a *applyJob) run(want *wanted.State) error {
 	}
 	if a.own, err = planOwnSteps(a.s, a.cl, current, want); err != nil {
 		return err
-	}
-
-	mayAskToDisable := !want.Authentication && term.IsInteractive(c.App.Reader)
-	if cmdline.Strict(c.App) && !c.Bool("check") && !mayAskToDisable {
-		if a.dryRun {
-			return a.print(a.own.around(planned))
-		}
-		return a.sendAndPrint()
 	}
 
 	if err := a.checkNewHashes(want, planned); err != nil {

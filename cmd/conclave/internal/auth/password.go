@@ -7,7 +7,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
@@ -61,15 +60,18 @@ func firstPassword(c *cli.Context, user string) (string, error) {
 	if err != nil || c.Bool("dry-run") { // a dry run has read none
 		return "", err
 	}
-	return password, checkFirstPassword(c, user, password)
+	return password, checkFirstPassword(user, password)
 }
 
-// checkFirstPassword refuses to add a user with an empty password, unless the binary runs as etcdctl, which allows it.
-func checkFirstPassword(c *cli.Context, user, password string) error {
-	if !isEmptyPassword(password) || cmdline.Strict(c.App) {
+// emptyPassword is the code of the refusal of checkFirstPassword.
+const emptyPassword problem.Code = "empty-password"
+
+// checkFirstPassword refuses to add a user with an empty password.
+func checkFirstPassword(user, password string) error {
+	if !isEmptyPassword(password) {
 		return nil
 	}
-	return problem.New("empty-password", "cannot add user %q: the password is empty, so anybody could log in with that name", user).With(
+	return problem.New(emptyPassword, "cannot add user %q: the password is empty, so anybody could log in with that name", user).With(
 		problem.Do("specify a password, and check for an unset variable"),
 		problem.Do("for a user who logs in only with a certificate, specify the name alone, and add --no-password"),
 	)

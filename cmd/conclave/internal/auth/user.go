@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
@@ -63,11 +64,16 @@ func runUserAdd(c *cli.Context) error {
 	}
 
 	name, password, err := newUser(c)
-	if err != nil {
+	// Scripts for etcdctl add users of certificates this way. etcd's Go client never logs in with an empty password.
+	passwordOmitted := problem.Is(err, emptyPassword) && cmdline.Strict(c.App)
+	if passwordOmitted {
+		session.Warn(c, fmt.Sprintf("the password is empty, which is treated as --no-password: user %q can log in only with a certificate", name))
+	} else if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
-		options := &authpb.UserAddOptions{NoPassword: c.Bool("no-password")}
+		options := &authpb.UserAddOptions{NoPassword: c.Bool("no-password") || passwordOmitted}
 		return preview.Of(&pb.AuthUserAddRequest{Name: name, Options: options}).Run(s, cl, func(ctx context.Context) error {
 			resp, err := cl.UserAddWithOptions(ctx, name, password, (*clientv3.UserAddOptions)(options))
 			if err != nil {
@@ -87,7 +93,7 @@ func newUser(c *cli.Context) (name, password string, err error) {
 	case c.Bool("no-password"):
 		return name, "", nil
 	case given:
-		return name, password, checkFirstPassword(c, name, password)
+		return name, password, checkFirstPassword(name, password)
 	}
 	password, err = firstPassword(c, name)
 	return name, password, err

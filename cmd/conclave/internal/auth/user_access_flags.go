@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -119,7 +118,7 @@ func parseLogin(c *cli.Context) (r accessRequest, err error) {
 		return r, checkBuiltInLogin(c, name)
 	case given:
 		r.login = passwordLogin
-		return r, checkFirstPassword(c, name, password)
+		return r, checkFirstPassword(name, password)
 	case c.Bool("no-password"):
 		r.login = noPassword
 	}
@@ -193,26 +192,10 @@ func checkPrefix(flag, prefix, otherKeys string) error {
 
 // checkNesting refuses a prefix that reads as a restriction: the prefixes around it already allow the same, and more.
 func checkNesting(permissions []*authpb.Permission) error {
-	for _, inner := range permissions {
-		kind := inner.GetPermType()
-		if kind == authpb.READWRITE {
-			continue
-		}
-
-		var allowsSame, allowsMore *authpb.Permission
-		for _, outer := range permissions {
-			if outer == inner || !bytes.HasPrefix(inner.GetKey(), outer.GetKey()) {
-				continue
-			}
-			if outer.GetPermType() == kind || outer.GetPermType() == authpb.READWRITE {
-				allowsSame = outer
-			}
-			if outer.GetPermType() != kind {
-				allowsMore = outer
-			}
-		}
-
-		if allowsSame != nil && allowsMore != nil {
+	grants := effect.PermissionGrants("", permissions)
+	for i, inner := range permissions {
+		if outer := grants[i].OverriddenBy(grants); outer >= 0 {
+			allowsMore := permissions[outer]
 			refusal := problem.New("prefix-nested", "%s cannot restrict %s, because permissions only add access", flagOf(inner), flagOf(allowsMore))
 			return refusal.With(problem.Do("instead of %q, specify the prefixes under it that need that access", allowsMore.GetKey()))
 		}
