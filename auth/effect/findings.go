@@ -67,6 +67,10 @@ func (e *Effect) findings() []*pb.AccessFinding {
 	r.oldAccess()
 	r.lockout()
 	r.notes()
+
+	for _, role := range e.after.Auth.Roles() {
+		r.nesting(role)
+	}
 	return r.findings
 }
 
@@ -142,6 +146,31 @@ func (r *report) access(u UserChange) {
 		f := r.addForUser(u.Name, KindRemains, "still has access through")
 		f.Details = grantLines(u.Remaining)
 		f.Surprise = true
+	}
+}
+
+// nesting reports the permissions of a role that read as restrictions, if they or those around them are new.
+func (r *report) nesting(role string) {
+	old := r.before.Auth.Role(role)
+	next := r.after.Auth.Role(role)
+	if old == next {
+		return
+	}
+
+	grants := PermissionGrants(role, next.Permissions())
+	added := grants
+	if old != nil {
+		added = except(grants, PermissionGrants(role, old.Permissions()))
+	}
+
+	for _, inner := range grants {
+		if !slices.ContainsFunc(added, func(g Grant) bool { return g.Keys.includes(inner.Keys) }) {
+			continue
+		}
+		if i := inner.OverriddenBy(grants); i >= 0 {
+			const text = "role %s: %s cannot restrict %s, because permissions only add access"
+			r.add(KindRemains, text, term.ShowSpaces(role), inner.Allows(Span.String), grants[i].Allows(Span.String)).Surprise = true
+		}
 	}
 }
 
