@@ -131,3 +131,13 @@ func (v *View) CheckLoginRule(r *conclavepb.LoginRule) error {
 	}
 	return nil
 }
+
+// CheckJoinToken returns an error if the administrator who created a join token could no longer create it.
+func (v *View) CheckJoinToken(t *conclavepb.JoinToken) error {
+	creator := v.User(t.GetBy())
+	isRoot := creator != nil && creator.root
+	if t.GetByAdministrator() && v.enabled && !isRoot {
+		return fmt.Errorf("join token %x was created by user %q, who no longer has the role root", t.GetId(), t.GetBy())
+	}
+	return nil
+}

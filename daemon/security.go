@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/auth/oidc"
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/mesh"
 	"github.com/conclave-kv/conclave/pki"
@@ -232,6 +233,15 @@ func (c pkiCluster) Propose(ctx context.Context, cmd []byte) error {
 
 func (c pkiCluster) CheckLoginRule(r *conclavepb.LoginRule) error {
 	return oidc.CheckUser(c.member.View().Auth, r)
+}
+
+func (c pkiCluster) BindsTokensTo(caller string) bool {
+	v := c.member.View()
+	return v.Level >= feature.TokenCreators && v.Auth.Enabled() && v.Auth.User(caller) != nil
+}
+
+func (c pkiCluster) CheckJoinToken(t *conclavepb.JoinToken) error {
+	return c.member.View().Auth.CheckJoinToken(t)
 }
 
 func (c pkiCluster) ChangeLoginRule(ctx context.Context, r *conclavepb.LoginRuleChange) error {

@@ -24,6 +24,10 @@ type Cluster interface {
 	Propose(ctx context.Context, cmd []byte) error
 	// CheckLoginRule returns an error if a rule does not apply at present, such as while authentication is disabled.
 	CheckLoginRule(*pb.LoginRule) error
+	// BindsTokensTo reports whether the join tokens that a caller creates now are to depend on its role root.
+	BindsTokensTo(caller string) bool
+	// CheckJoinToken returns an error if the creator of such a token has lost that role.
+	CheckJoinToken(*pb.JoinToken) error
 }
 
 // errJustFormed is the error of the certificate service before Attach.

@@ -132,6 +132,10 @@ func (s fakeMember) Propose(_ context.Context, cmd []byte) error {
 
 func (fakeMember) CheckLoginRule(*pb.LoginRule) error { return errors.New("the cluster has no users") }
 
+func (fakeMember) BindsTokensTo(string) bool { return false }
+
+func (fakeMember) CheckJoinToken(*pb.JoinToken) error { return nil }
+
 // fail makes all further proposals return err.
 func (a *fakeLog) fail(err error) {
 	a.mu.Lock()

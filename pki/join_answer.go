@@ -254,6 +254,9 @@ func (j *Joins) handle(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 	case err != nil:
 		return deny("%s", tokenRefusal(t, err, now))
 	}
+	if refusal := checkCreator(*cluster, t); refusal != nil {
+		return refusal
+	}
 
 	if skew := now.Sub(time.Unix(req.GetNow(), 0)); skew.Abs() > certificate.Backdate {
 		return deny("the clock of your host is off by %v: synchronize it, then use the token again", skew.Abs().Round(time.Second))
@@ -282,6 +285,9 @@ func (j *Joins) handle(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 		} else if err != nil {
 			return denyLocally("the cluster did not confirm the request, and may still record the token as used: %v", err)
 		}
+		if refusal := checkCreator(*cluster, t); refusal != nil { // this member may have been behind until now
+			return refusal
+		}
 	}
 
 	resp, err := issue(ctx, *cluster)
@@ -289,6 +295,14 @@ func (j *Joins) handle(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 		return denyLocally("%v", err)
 	}
 	return resp
+}
+
+// checkCreator returns the refusal of a token whose creator may no longer issue certificates, or nil.
+func checkCreator(c Cluster, t *pb.JoinToken) *pb.JoinResponse {
+	if err := c.CheckJoinToken(t); err != nil {
+		return deny("%v: %s", err, newTokenRemedy)
+	}
+	return nil
 }
 
 // requestJoin asks autopilot to add the member of a valid token, and returns why its holder has to wait.
@@ -325,20 +339,21 @@ func awaitReplication(ctx context.Context, c Cluster, replicated func(*ledger.Vi
 	}
 }
 
+const newTokenRemedy = "create a new one with conclave join-token create"
+
 // tokenRefusal describes why the ledger rejected a token. t may be nil.
 func tokenRefusal(t *pb.JoinToken, err error, now time.Time) string {
 	id := hex.EncodeToString(t.GetId())
-	remedy := "create a new one with conclave join-token create"
 	formatTime := func(s int64) string { return time.Unix(s, 0).UTC().Format(time.RFC3339) }
 	switch {
 	case errors.Is(err, ledger.ErrTokenUnknown):
-		return "unknown join token (tokens are deleted some time after they expire): " + remedy
+		return "unknown join token (tokens are deleted some time after they expire): " + newTokenRemedy
 	case errors.Is(err, ledger.ErrTokenRevoked):
-		return fmt.Sprintf("join token %s was revoked: %s", id, remedy)
+		return fmt.Sprintf("join token %s was revoked: %s", id, newTokenRemedy)
 	case errors.Is(err, ledger.ErrTokenUsed):
-		return fmt.Sprintf("join token %s was already used at %s for another key: if that was not you, have an administrator %s, and %s", id, formatTime(t.GetUsed()), stolenTokenRemedy(t), remedy)
+		return fmt.Sprintf("join token %s was already used at %s for another key: if that was not you, have an administrator %s, and %s", id, formatTime(t.GetUsed()), stolenTokenRemedy(t), newTokenRemedy)
 	case errors.Is(err, ledger.ErrTokenExpired):
-		return fmt.Sprintf("join token %s expired at %s (the current time is %s): %s", id, formatTime(t.GetNotAfter()), formatTime(now.Unix()), remedy)
+		return fmt.Sprintf("join token %s expired at %s (the current time is %s): %s", id, formatTime(t.GetNotAfter()), formatTime(now.Unix()), newTokenRemedy)
 	case errors.Is(err, ledger.ErrTokenEarly):
 		return fmt.Sprintf("join token %s was created at %s, but the current time is %s: the clock of a member is off", id, formatTime(t.GetCreated()), formatTime(now.Unix()))
 	}

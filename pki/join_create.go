@@ -50,6 +50,7 @@ func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReq
 		Created: now.Unix(), NotAfter: now.Add(lifetime).Unix(), By: strings.ToValidUTF8(req.GetBy()[:min(len(req.GetBy()), maxTokenCreator)], ""),
 	}
 	token.BySerial = i.r.parentOf((*cluster).Ledger(), req.GetBySerial())
+	token.ByAdministrator = (*cluster).BindsTokensTo(token.GetBy())
 	if err := i.r.setHolder(token, req, members); err != nil {
 		return nil, fmt.Errorf("%w: %w", certificate.ErrRequest, err)
 	}

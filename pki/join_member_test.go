@@ -143,3 +143,25 @@ func TestJoin_memberReadsOfOldCAs(t *testing.T) {
 		t.Error("the member has lost its certificates")
 	}
 }
+
+// laggingMember learns that a token's creator was demoted only when it applies the token's use.
+type laggingMember struct{ Cluster }
+
+func (m laggingMember) CheckJoinToken(t *pb.JoinToken) error {
+	if m.Ledger().Token(t.GetId()).GetUsed() != 0 {
+		return errors.New("its creator was demoted")
+	}
+	return nil
+}
+
+func TestJoin_creatorDemotedMeanwhile(t *testing.T) {
+	p := newJoinCluster(t, 1)
+	request := p.clientToken()
+	var lagging Cluster = laggingMember{*p.members[0].cluster.Load()}
+	p.members[0].cluster.Store(&lagging)
+
+	_, err := request.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false)
+	if !errors.Is(err, ErrJoin) {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}

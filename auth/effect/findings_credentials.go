@@ -68,9 +68,23 @@ func (r *report) unrevoked() {
 }
 
 func (r *report) invalidated() {
-	if len(r.Invalidated) > 0 {
-		f := r.add(KindCertificates, "these certificates stop working permanently")
-		f.Details = r.certificateLines(r.Invalidated)
+	var revoked, nameless []*pb.CertificateRecord
+	for _, c := range r.Invalidated {
+		if r.after.acceptedWithoutAuth(c) {
+			nameless = append(nameless, c)
+		} else {
+			revoked = append(revoked, c)
+		}
+	}
+
+	r.addInvalidated(revoked, "these certificates stop working permanently")
+	r.addInvalidated(nameless, "these certificates never log in again, but are not revoked, so they can still connect")
+}
+
+func (r *report) addInvalidated(list []*pb.CertificateRecord, text string) {
+	if len(list) > 0 {
+		f := r.add(KindCertificates, "%s", text)
+		f.Details = r.certificateLines(list)
 		f.Surprise = true
 		f.Irreversible = true
 	}
@@ -79,7 +93,7 @@ func (r *report) invalidated() {
 func (r *report) revokedTokens() {
 	var lines []string
 	for _, t := range r.before.JoinTokens {
-		if r.before.usable(t) && !r.after.usable(t) {
+		if r.before.works(t) && !r.after.works(t) {
 			lines = append(lines, term.Escapef("%s, for %q", tokenLine(t), cmp.Or(t.GetUser(), t.GetName())))
 		}
 	}
@@ -117,13 +131,17 @@ func (r *report) obtained(o Obtained) {
 	}
 	r.leftByRevocation(o)
 
-	if len(o.JoinTokens) > 0 {
+	var revocations []string
+	for _, t := range o.JoinTokens {
+		if r.after.works(t) {
+			revocations = append(revocations, command("join-token", "revoke", fmt.Sprintf("%x", t.GetId())))
+		}
+	}
+	if len(revocations) > 0 {
 		f := r.addForUser(o.User, KindObtained, "created join tokens that can still be used")
 		f.Advice = "To revoke them, run:"
+		f.Commands = revocations
 		f.Surprise = true
-		for _, t := range o.JoinTokens {
-			f.Commands = append(f.Commands, command("join-token", "revoke", fmt.Sprintf("%x", t.GetId())))
-		}
 	}
 }
 

@@ -84,3 +84,17 @@ func TestPreview_oldAccessRemains(t *testing.T) {
 	assertWarnings(t, s, asRoot, &pb.RevokeRequest{User: "bob"}, `the old CA remains`)
 	assertWarnings(t, s, asRoot, addUser("carol"), `^$`)
 }
+
+func TestPreview_demotionStopsJoinTokens(t *testing.T) {
+	s := cluster(t, addUser("bob"), grantRole("bob", "root"))
+	s.JoinTokens = []*pb.JoinToken{{Id: []byte{1}, User: "root", By: "bob", ByAdministrator: true, NotAfter: 200}}
+	demotion := &etcd.AuthUserRevokeRoleRequest{Name: "bob", Role: "root"}
+
+	assertWarnings(t, s, asRoot, demotion, `^these unused join tokens stop working \| join token 01, [^|]*$`)
+	assertWarnings(t, s, asRoot, &pb.RevokeRequest{User: "bob"}, `can still be used \| conclave join-token revoke 01$`)
+
+	s.Auth = cluster(t, addUser("bob")).Auth
+	if len(s.obtainedByNonRoot()) != 0 || len(s.TokensCreatedBy("bob")) != 1 {
+		t.Error("the token of a former administrator must give no access, and still be revoked with that user")
+	}
+}

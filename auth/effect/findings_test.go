@@ -54,7 +54,7 @@ func TestPreview_warnings(t *testing.T) {
 		{grantRole("app", "root"), `"ci" and its certificates stop working while user app has the role root`},
 		{&etcd.AuthDisableRequest{}, `"ci" and its certificates stop working while authentication is disabled`},
 		{&pb.LoginRuleChange{Remove: "ci"}, `"twin" still accepts the same tokens, as user app`},
-		{deleteUser("app"), `"twin" is removed | these certificates stop working permanently | client certificate 1 `},
+		{deleteUser("app"), `"twin" is removed | these certificates never log in again, but are not revoked, so they can still connect | client certificate 1 `},
 		{deleteUser("bob"), "originals of these renewals | client certificate 1 "},
 		{deleteUser("bob"), "can still be used | conclave join-token revoke 02"},
 		{&etcd.AuthUserChangePasswordRequest{Name: "bob"}, "can still log in with | client certificate 2 "},
@@ -70,6 +70,24 @@ func TestPreview_warnings(t *testing.T) {
 	s = &State{Auth: s.Auth, NoInventory: errors.New("no TLS")}
 	if got := warningsFor(t, s, asRoot, Changes(deleteUser("app"))); !strings.Contains(got, "were not checked: no TLS") {
 		t.Errorf("without the inventory: %q", got)
+	}
+}
+
+func TestPreview_nestedPermissions(t *testing.T) {
+	s := cluster(t, addRole("a"), permit("a", authpb.READWRITE, "/a/", "/a0"), permit("a", authpb.READ, "/a/old/", "/a/old0"),
+		permit("a", authpb.READ, "/b/in/", "/b/in0"))
+
+	assertWarnings(t, s, asRoot, permit("a", authpb.READ, "/a/new/", "/a/new0"), `^role a: read .*/a/new/ cannot restrict readwrite .*/a/, [^|]*$`)
+	assertWarnings(t, s, asRoot, permit("a", authpb.WRITE, "/a/key", ""), `^role a: write /a/key cannot restrict`)
+	assertWarnings(t, s, asRoot, permit("a", authpb.READWRITE, "/b/", "/b0"), `^role a: read .*/b/in/ cannot restrict [^|]*$`)
+
+	for _, harmless := range []proto.Message{
+		permit("a", authpb.READ, "/a/old/", "/a/old0"),
+		permit("a", authpb.READ, "/a/x", "/b"),
+		permit("a", authpb.WRITE, "/b/", "/b0"),
+		permit("a", authpb.READWRITE, "/b/in/x/", "/b/in/x0"),
+	} {
+		assertWarnings(t, s, asRoot, harmless, `^$`)
 	}
 }
 

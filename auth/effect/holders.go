@@ -71,6 +71,10 @@ func (s *State) usable(t *pb.JoinToken) bool {
 	return t.GetUsed() == 0 && !revoked && t.GetNotAfter() > s.Now
 }
 
+// works reports whether a token can be used at present. One that is merely usable works again if its creator regains
+// the role root, so it is still worth revoking.
+func (s *State) works(t *pb.JoinToken) bool { return s.usable(t) && s.Auth.CheckJoinToken(t) == nil }
+
 func tokenLine(t *pb.JoinToken) string {
 	expiry := time.Unix(t.GetNotAfter(), 0).UTC().Format(time.RFC3339)
 	return fmt.Sprintf("join token %x, expires %s", t.GetId(), expiry)

@@ -110,7 +110,9 @@ func (s *State) obtainedByNonRoot() (list []Obtained) {
 		if name == "" || name == ledger.ByOffline || isRoot(s.Auth.User(name)) {
 			continue
 		}
-		if o := l.obtainedBy(s, name, ""); len(o.Certificates)+len(o.JoinTokens) > 0 {
+		o := l.obtainedBy(s, name, "")
+		o.JoinTokens = slices.DeleteFunc(o.JoinTokens, func(t *pb.JoinToken) bool { return !s.works(t) })
+		if len(o.Certificates)+len(o.JoinTokens) > 0 {
 			list = append(list, o)
 		}
 	}

@@ -18,6 +18,8 @@ const (
 	RootSetUp = 10
 	// RetiredQuotas: certificates of retired CAs count toward no quota.
 	RetiredQuotas = 10
+	// TokenCreators: a join token records whether its creator needed the role root.
+	TokenCreators = 10
 	// Rejoin: the member table tells the removals by autopilot from those by an operator.
 	Rejoin = 10
 )

@@ -2349,9 +2349,11 @@ type JoinToken struct {
 	// Equal to created if the time is not known: the deletion of a user has none.
 	Revoked int64 `protobuf:"varint,12,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	// From feature level 5 on: the serial number of the certificate with which it was created.
-	BySerial      []byte `protobuf:"bytes,13,opt,name=by_serial,json=bySerial,proto3" json:"by_serial,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	BySerial []byte `protobuf:"bytes,13,opt,name=by_serial,json=bySerial,proto3" json:"by_serial,omitempty"`
+	// From feature level 10 on: by is a user who needed the role root to create it, and must keep that role.
+	ByAdministrator bool `protobuf:"varint,14,opt,name=by_administrator,json=byAdministrator,proto3" json:"by_administrator,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JoinToken) Reset() {
@@ -2473,6 +2475,13 @@ func (x *JoinToken) GetBySerial() []byte {
 		return x.BySerial
 	}
 	return nil
+}
+
+func (x *JoinToken) GetByAdministrator() bool {
+	if x != nil {
+		return x.ByAdministrator
+	}
+	return false
 }
 
 // Trust is whom the cluster trusts: all CAs that it has had, the newest last, and
@@ -5827,7 +5836,7 @@ const file_pki_proto_rawDesc = "" +
 	"\tNotedOnly\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
 	"\bnameless\x18\x02 \x01(\bR\bnameless\x12\x16\n" +
-	"\x06number\x18\x03 \x01(\x04R\x06number\"\xb5\x02\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\"\xe0\x02\n" +
 	"\tJoinToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x12\n" +
@@ -5842,7 +5851,8 @@ const file_pki_proto_rawDesc = "" +
 	" \x01(\fR\x06usedBy\x12\x12\n" +
 	"\x04used\x18\v \x01(\x03R\x04used\x12\x18\n" +
 	"\arevoked\x18\f \x01(\x03R\arevoked\x12\x1b\n" +
-	"\tby_serial\x18\r \x01(\fR\bbySerial\"\xae\x01\n" +
+	"\tby_serial\x18\r \x01(\fR\bbySerial\x12)\n" +
+	"\x10by_administrator\x18\x0e \x01(\bR\x0fbyAdministrator\"\xae\x01\n" +
 	"\x05Trust\x12=\n" +
 	"\vgenerations\x18\x01 \x03(\v2\x1b.conclave.pki.v1.GenerationR\vgenerations\x12,\n" +
 	"\x05vault\x18\x02 \x01(\v2\x16.conclave.pki.v1.VaultR\x05vault\x128\n" +
