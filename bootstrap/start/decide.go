@@ -18,7 +18,7 @@ var (
 	// bootstrapRules are for a host without a member to resume; see request.go, join.go, etcd.go, traces.go and found.go.
 	bootstrapRules = []rule{
 		awaitReplaced, useToken, keepRemovedData, joinIfAdded, awaitAddition, awaitMembers, respectSilence,
-		awaitTakeOver, keepEtcdFiles, respectBackups, respectSecretAge, respectObjections, refuseLoneRestore, found,
+		awaitTakeOver, keepEtcdFiles, respectRecords, respectBackups, respectSecretAge, respectObjections, refuseLoneRestore, found,
 	}
 	// memberRules are for a member that starts or runs; see heal.go and member.go.
 	memberRules = []rule{

@@ -194,7 +194,7 @@ var bootstrapDecisions = []decisionCase{
 	{"record, and a mute host", emptyHost, func(e *Evidence) { e.Record, e.Peers[0].Reach = &Record{Cluster: ourCluster}, Unresponsive }, Wait, SilentHosts, FixSettings},
 	{"record, and only IPv6 addresses are silent", emptyHost, func(e *Evidence) {
 		const v6 = "https://[2001:db8::2]:2380"
-		e.Record = &Record{Cluster: ourCluster}
+		e.Record = failedFirstStart()
 		e.Peers[0].Reach = Responding
 		e.Peers[1].Reach = Responding
 		e.Discovery.URLs = append(e.Discovery.URLs, v6)

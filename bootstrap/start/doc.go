@@ -11,8 +11,9 @@
 //   - Silence never overrules evidence. While any host record names a cluster, no host forms an
 //     empty one until every listed and recorded host has responded. No host restores a backup
 //     until every listed host has responded. Only an operator ends these waits.
-//   - No host begins to form an empty cluster over backups, or with a secret that is older than seven days, unless an
-//     operator allows it. A formation that has begun, a join, a restore and a takeover continue.
+//   - No host begins to form an empty cluster over backups, despite the host record of a cluster that has served, or
+//     with a secret that is older than seven days, unless an operator allows it. A formation that has begun, a join,
+//     a restore and a takeover continue.
 //   - A host belongs to one cluster, and to its successors.
 //     It joins another one only if an operator has added it there.
 //   - A cluster that has had a quorum since a recovery is not stopped by that recovery.

@@ -308,6 +308,7 @@ func (w *world) recordOf(h *host) *start.Record {
 		return nil
 	}
 	r := &start.Record{Cluster: w.identity(h.record.cluster, h.record.identified), Path: "membership.json"}
+	r.Empty = len(r.Lineage()) == 0 // the model does not store it, and needs it only before the first leader
 	r.DataDir = text(h.record.path)
 	r.Instance = instanceOf(h.record.cluster, h.record.member)
 	r.StartCount = uint64(h.record.starts)

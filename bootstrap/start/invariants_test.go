@@ -12,6 +12,7 @@ type violation uint8
 
 const (
 	foundedDespiteSilence violation = iota + 1
+	foundedDespiteRecord
 	foundedWithOldSecret
 	foundedOverBackups
 	restoredDespiteSilence
@@ -44,6 +45,7 @@ func (v violation) String() string {
 	return [...]string{
 		0:                      "no violation",
 		foundedDespiteSilence:  "hosts with a host record formed an empty cluster while a listed or recorded host was silent",
+		foundedDespiteRecord:   "hosts formed an empty cluster despite the host record of one that has served",
 		foundedWithOldSecret:   "hosts formed another empty cluster with an old secret, without an operator",
 		foundedOverBackups:     "hosts formed an empty cluster over backups, without an operator",
 		restoredDespiteSilence: "hosts restored a backup while a listed host was silent",
@@ -148,7 +150,10 @@ func (w *world) checkCreation(founders []*host, restore bool) {
 
 	unpermitted := slices.ContainsFunc(founders, func(h *host) bool { return !h.mayForm })
 	replacesCluster := !restore && w.backup != 0 && unpermitted
+	remembers := slices.ContainsFunc(founders, func(h *host) bool { return h.record.identified })
 	switch {
+	case !restore && remembers:
+		w.violate(foundedDespiteRecord)
 	case replacesCluster && w.backsUp:
 		w.violate(foundedOverBackups)
 	case replacesCluster && w.oldSecret:

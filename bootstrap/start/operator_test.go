@@ -126,6 +126,9 @@ func (w *world) apply(h *host, p start.Problem, fix start.Fix) {
 	switch fix {
 	case start.StartHosts:
 		w.startHosts(named, p.Cause == start.SilentHosts)
+		if leader := w.leader(); leader != nil && p.Cause == start.EarlierCluster {
+			w.listed |= setOf(leader.addr)
+		}
 	case start.ListHosts:
 		w.listed |= named
 	case start.UnlistHosts:
@@ -172,7 +175,9 @@ func (w *world) apply(h *host, p start.Problem, fix start.Fix) {
 			h.disk.successor = 0
 		}
 	case start.KeepStopped:
-		w.retire(h)
+		if w.any(func(p *host) bool { return p != h && w.hasData(p) }) { // otherwise the copy has the only data
+			w.retire(h)
+		}
 	case start.StopHosts:
 		w.stopCopy()
 	default: // the flags in the model are correct, and the operator prefers the original to a copy

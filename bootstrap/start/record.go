@@ -37,6 +37,9 @@ type Record struct {
 	InUse bool `json:"-"`
 }
 
+// mayHaveServed is false after a first start that has failed: the member began without data, and saw no leader.
+func (r *Record) mayHaveServed() bool { return !r.Empty || len(r.Lineage()) > 0 }
+
 // NextRecord returns the host record that a running member stores in the place of e.Record, or nil to keep that. A drill
 // on a member's host leaves the member's record alone. So does a start from another used directory until it has had
 // a leader: it may be the wrong one, and has no new writes.
@@ -69,7 +72,7 @@ func NextRecord(e Evidence, peers []bootstrap.Member, hadLeader bool) *Record {
 }
 
 // lastRun returns the host record with which the member's data is compared, or nil if there is none. An empty successor
-// does not count: the host may only have booted once without its volume.
+// does not count: up to 0.8.0, hosts formed one if they booted without their volumes.
 func (e Evidence) lastRun() *Record {
 	r := e.Record
 	if r == nil || (e.NeedsBootstrap() && e.Recovery == nil) {

@@ -37,7 +37,7 @@ type Cause = problem.Code
 const (
 	Forming        Cause = "forming"         // the founders have not all consented yet
 	SilentHosts    Cause = "silent-hosts"    // a host that may have the data does not respond
-	EarlierCluster Cause = "earlier-cluster" // backups or an old cluster secret show that there has been a cluster
+	EarlierCluster Cause = "earlier-cluster" // a host record, backups or an old cluster secret show that there has been a cluster
 	NoMember       Cause = "no-member"       // the host only joins, and no member responds
 	NoPeer         Cause = "no-peer"         // the same, and every address refuses connections
 	NotAdded       Cause = "not-added"       // a cluster runs, and has not added this host
@@ -134,7 +134,7 @@ type Step struct {
 	Problem Problem
 	// Limit is how long a Wait may last with the same cause before it becomes a refusal. 0 means forever.
 	Limit time.Duration
-	// Objection is set with Wait if this host has found Traces. The host must publish it, so that the others wait too.
+	// Objection is set with Wait if this host has found Traces or a Record. It must publish it, so that the others wait too.
 	Objection string
 	// Conflicts accompany Resume.
 	Conflicts []Problem

@@ -41,12 +41,30 @@ func (e Evidence) beginsEmptyCluster() bool {
 	return !begun && !e.Settings.Restore && e.Refusal == ""
 }
 
+// respectRecords keeps hosts from replacing their cluster with an empty one, although all of them respond: their volumes
+// may only be unmounted. No setting overrides it, because settings stay in place. Nor does Traces.Forgotten, because
+// that command deletes the host record.
+func respectRecords(e Evidence) Step {
+	r, ok := find(e.records(), (*Record).mayHaveServed)
+	if !ok || !e.beginsEmptyCluster() {
+		return Step{}
+	}
+
+	p := newProblem(EarlierCluster, "%s", suffix(e.Discovery.Failure)).
+		or(FixSettings, "stop the hosts, mount their volumes or correct --data-dir, and start them again").
+		or(StartHosts, "if that cluster has members on other hosts, start them, and list them in discovery").
+		orRestore("if all its disks are lost").
+		orAllowForming("only if you have deleted that cluster on purpose")
+	return p.object(fmt.Sprintf("%s has no data, but has been a member of cluster %x, according to its host record %s",
+		e.recordOwner(r), r.ClusterID, r.Path))
+}
+
 // respectBackups keeps a host from forming an empty cluster over the backups of another one.
 func respectBackups(e Evidence) Step {
 	if e.Traces.Backup == "" || e.Traces.Forgotten || !e.beginsEmptyCluster() {
 		return Step{}
 	}
-	return e.object("--backup-to has backups of an earlier cluster, such as " + e.Traces.Backup)
+	return e.earlierClusterProblem().object("--backup-to has backups of an earlier cluster, such as " + e.Traces.Backup)
 }
 
 // respectSecretAge keeps new hosts that reach no member from forming a second cluster with the secret of the first.
@@ -54,8 +72,9 @@ func respectSecretAge(e Evidence) Step {
 	if !e.secretTooOld() || e.Traces.Forgotten || !e.beginsEmptyCluster() {
 		return Step{}
 	}
-	return e.object(fmt.Sprintf("the cluster secret is %d days old by this host's clock, so it may already have a cluster "+
-		"(a secret forms one only in its first %d days)", e.Traces.SecretAge/day, foundingDays))
+	objection := fmt.Sprintf("the cluster secret is %d days old by this host's clock, so it may already have a cluster "+
+		"(a secret forms one only in its first %d days)", e.Traces.SecretAge/day, foundingDays)
+	return e.earlierClusterProblem().object(objection)
 }
 
 func (e Evidence) secretTooOld() bool {
@@ -72,9 +91,8 @@ func respectObjections(e Evidence) Step {
 	return problem.or(FixSettings, "follow the advice in the log of that host").wait(0)
 }
 
-// object returns the wait of a host that has found traces of an earlier cluster.
-func (e Evidence) object(objection string) Step {
-	p := e.earlierClusterProblem()
+// object returns the wait of a host that has found signs of an earlier cluster. The problem's reason continues the objection.
+func (p Problem) object(objection string) Step {
 	p.Reason = "not forming an empty cluster: " + objection + p.Reason
 
 	step := p.wait(0)
@@ -82,7 +100,7 @@ func (e Evidence) object(objection string) Step {
 	return step
 }
 
-// earlierClusterProblem returns the ways out of that wait. Its reason continues the objection.
+// earlierClusterProblem returns the ways out of the wait because of Traces.
 func (e Evidence) earlierClusterProblem() Problem {
 	const checkClock = "if the secret was generated in the last %d days, correct this host's clock"
 
@@ -104,7 +122,12 @@ func (e Evidence) earlierClusterProblem() Problem {
 
 	return p.orRestore("if all its disks are lost").
 		or(SeparateCluster, "for a separate cluster, restart all its hosts with %s", e.separateSettings()).
-		or(ForgetCluster, "only if no cluster has ever existed, or you have deleted it on purpose, in this host's shell or container").
+		orAllowForming("only if no cluster has ever existed, or you have deleted it on purpose")
+}
+
+// orAllowForming adds the remedy with which the waiting hosts form an empty cluster, without a restart.
+func (p Problem) orAllowForming(condition string) Problem {
+	return p.or(ForgetCluster, "%s, in this host's shell or container", condition).
 		runOnHost("reset", "--forget-cluster", "--keep-data", "--yes").
 		then("do the same for the other waiting hosts, with the commands in their logs")
 }

@@ -19,7 +19,35 @@ func withTraces() Evidence {
 	return e
 }
 
+// unmounted is a former member without data, whose peers respond and have none either.
+func unmounted() Evidence {
+	e := emptyHost()
+	e.Record = &Record{Cluster: ourCluster, Peers: membersABC[1:], Empty: true}
+	e.Peers[0].Reach = Responding
+	e.Peers[1].Reach = Responding
+	return e
+}
+
+// failedFirstStart returns the host record of a founder that has never seen a leader.
+func failedFirstStart() *Record {
+	return &Record{Cluster: Cluster{ClusterID: ourCluster.ClusterID}, Empty: true}
+}
+
 var traceDecisions = []decisionCase{
+	{"a record, and all hosts are empty", unmounted, func(*Evidence) {}, Wait, EarlierCluster, RestoreBackup},
+	{"a record with an explicit new", unmounted, func(e *Evidence) { e.Settings.AnySecretAge = true }, Wait, EarlierCluster, ForgetCluster},
+	{"a record that is newer than the permission", unmounted, func(e *Evidence) { e.Traces.Forgotten = true }, Wait, EarlierCluster, FixSettings},
+	{"a record of a host that does not object yet", unmounted, func(e *Evidence) {
+		e.Peers[0].Record = e.Record
+		e.Record = nil
+	}, Wait, EarlierCluster, ForgetCluster},
+	{"a record of a failed first start", unmounted, func(e *Evidence) { e.Record = failedFirstStart() }, Form, "", 0},
+	{"a record of data that has had no leader yet", unmounted, func(e *Evidence) {
+		e.Record = failedFirstStart()
+		e.Record.Empty = false
+	}, Wait, EarlierCluster, RestoreBackup},
+	{"a record and a restore", unmounted, func(e *Evidence) { e.Settings.Restore = true }, Restore, "", 0},
+	{"a record and a takeover", unmounted, func(e *Evidence) { e.Dir.Content = Etcd }, TakeOver, "", 0},
 	{"a secret of almost seven days", emptyHost, func(e *Evidence) { e.Traces.SecretAge = week - time.Second }, Form, "", 0},
 	{"a clock that is behind", emptyHost, func(e *Evidence) { e.Traces.SecretAge = -52 * week }, Form, "", 0},
 	{"a secret of seven days", emptyHost, func(e *Evidence) { e.Traces.SecretAge = week }, Wait, EarlierCluster, ForgetCluster},

@@ -21,13 +21,6 @@ func (c *Candidate) initFounder(ctx context.Context, step start.Step) error {
 	var ancestors []string
 	if r := c.evidence.Record; r != nil {
 		ancestors = r.Lineage()
-		if step.Action == start.Form {
-			c.h.Log.Warn().Str("file", r.Path).Str("cluster-id", hex(r.ClusterID)).Str("data-dir", c.h.Dir.Path).
-				Msg("this host has been a cluster member, but its data directory is empty; " +
-					"it forms a new, empty cluster only together with all planned members. " +
-					"To get the old data back instead, stop it, and mount its volume, " +
-					`or restore a backup with "conclave restore" on each host`)
-		}
 	}
 	return c.h.Identify(ctx, plan, false, c.o.FirstState, ancestors)
 }

@@ -163,8 +163,8 @@ func TestFounding_plannedMemberHangs(t *testing.T) {
 	})
 }
 
-// Former members form a new cluster only if all of them take part.
-func TestFounding_formerMembersNeedAll(t *testing.T) {
+// Former members form a new cluster only after an operator has deleted all their host records.
+func TestFounding_formerMembersWait(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Log: &log})
@@ -177,8 +177,13 @@ func TestFounding_formerMembersNeedAll(t *testing.T) {
 		c.Members[1].Launch()
 		awaitLogged(t, &log, "not forming an empty cluster", "whose data may be at "+c.Members[2].PeerURL)
 
-		launchAll(c.Members[2])
-		c.Members[0].AwaitReady()
+		c.Members[2].Launch()
+		awaitLogged(t, &log, "this host has no data, but has been a member", "mount their volumes", "conclave reset --forget-cluster")
+
+		for _, m := range c.Members {
+			resetHost(t, m, reset.Options{ForgetCluster: true, KeepData: true})
+		}
+		launchAll(c.Members...)
 		if incarnationOf(t, c, c.Members[0]) == old {
 			t.Error("the new cluster has the old incarnation ID")
 		}
