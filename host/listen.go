@@ -50,8 +50,11 @@ func (h *Host) fillURLs(ctx context.Context) error {
 // deriveListenURLs returns the listen URLs that follow from a plan's own URLs, for the ports without a listen flag.
 //
 // It refuses a plaintext port that nobody has named. Listening on localhost instead would let a rolling restart
-// succeed until the last member cuts off all clients. A first start is refused too, although some serve clients only on
-// localhost, so that the member does not fail at its first restart.
+// succeed until the last member cuts off all clients. For the same reason, it refuses etcd's default of localhost for a
+// peer port that other members need: each connection works while one of its two ends can be dialed.
+//
+// A first start is refused too, although some serve clients only on localhost, so that the member does not fail at its
+// first restart.
 func (h *Host) deriveListenURLs(ctx context.Context, plan bootstrap.Plan) (peers, clients config.URLs, err error) {
 	c := h.UserConfig
 	var unnamed []derivedPort
@@ -65,9 +68,14 @@ func (h *Host) deriveListenURLs(ctx context.Context, plan bootstrap.Plan) (peers
 		peers = config.PeerListenURLs(c, advertised, network)
 
 		onlyAddressKnown := config.PeerSourceOf(c).ListsAddresses && len(h.Config.AdvertisePeerURLs) == 0
-		if onlyAddressKnown && slices.ContainsFunc(peers, config.IsExposed) {
-			local := config.PeerListenURLs(config.AsEtcd(c), advertised, network)
-			unnamed = append(unnamed, derivedPort{name: "peer", advertised: advertised, open: peers, local: local})
+		opensUnnamed := onlyAddressKnown && slices.ContainsFunc(peers, config.IsExposed)
+		cutsOffPeers := keptLocal(advertised, peers) && h.hasPeers(plan)
+		if opensUnnamed || cutsOffPeers {
+			unnamed = append(unnamed, derivedPort{
+				name: "peer", advertised: advertised,
+				open:  config.PeerListenURLs(config.Config{}, advertised, network),
+				local: config.PeerListenURLs(config.AsEtcd(c), advertised, network),
+			})
 		}
 	}
 
@@ -90,6 +98,24 @@ func (h *Host) deriveListenURLs(ctx context.Context, plan bootstrap.Plan) (peers
 		return nil, nil, unnamedPortProblem(unnamed)
 	}
 	return peers, clients, nil
+}
+
+// keptLocal reports whether a plaintext URL beyond loopback has no such listener, as by etcd's default.
+func keptLocal(advertised, listeners config.URLs) bool {
+	return slices.ContainsFunc(advertised, config.IsExposed) && !slices.ContainsFunc(listeners, config.IsExposed)
+}
+
+// hasPeers reports whether other members must reach this one. The plan has only the initial members, so the database
+// decides if it is readable.
+func (h *Host) hasPeers(plan bootstrap.Plan) bool {
+	if id := h.Recorded(); id.Started {
+		if db := h.Dir.Database(id); db.Known {
+			return db.Members > 1
+		}
+	}
+
+	awaitsHosts := config.UsesConsent(h.Config) && h.Config.ClusterSize != 1
+	return len(plan.Members) > 1 || awaitsHosts
 }
 
 // publishesPorts reports whether this host has, or has had, a plaintext SRV record for each of the client listeners
@@ -153,12 +179,12 @@ func unnamedPortProblem(ports []derivedPort) error {
 	}
 
 	return problem.New(unnamedPort, "cannot choose where to listen: %s", strings.Join(described, "; ")).With(
-		problem.Do("to accept connections only from this host, as behind a proxy, set %s", strings.Join(local, " ")),
+		problem.Do("to accept connections only from this host, so that other hosts need a proxy on it, set %s", strings.Join(local, " ")),
 		problem.Do("to accept them from everybody on the network, without TLS, set %s", strings.Join(open, " ")),
 	)
 }
 
-// logReachability logs the peer listen URLs if they were derived from the advertised ones. It warns if the
+// logReachability logs the peer listen URLs if only the advertised ones are set. It warns if the
 // member listens on the network, but advertises only a local address.
 func (h *Host) logReachability() {
 	if len(h.UserConfig.ListenPeerURLs) == 0 && len(h.UserConfig.AdvertisePeerURLs) > 0 {
@@ -166,8 +192,12 @@ func (h *Host) logReachability() {
 		if len(h.UserConfig.ListenClientURLs) > 0 {
 			clientHint = "clients are served on --listen-client-urls"
 		}
-		h.Log.Info().Strs("listen-peer-urls", h.Config.ListenPeerURLs.Strings()).
-			Msg("derived the peer listen URLs from --initial-advertise-peer-urls; " + clientHint)
+
+		origin := "derived the peer listen URLs from --initial-advertise-peer-urls"
+		if keptLocal(h.UserConfig.AdvertisePeerURLs, h.Config.ListenPeerURLs) {
+			origin = "listening for plaintext peers only on localhost, like etcd; set --listen-peer-urls before you add a member"
+		}
+		h.Log.Info().Strs("listen-peer-urls", h.Config.ListenPeerURLs.Strings()).Msg(origin + "; " + clientHint)
 	}
 	if config.OnlyLocal(h.ID.PeerURLs) && !slices.ContainsFunc(h.Config.ListenPeerURLs, config.IsLocal) {
 		h.Log.Warn().Strs("peer-urls", h.ID.PeerURLs).

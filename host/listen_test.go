@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/internal/base/problem"
@@ -72,7 +73,6 @@ func TestResume_plaintextPorts(t *testing.T) {
 	)
 	for _, c := range []struct{ flags, client, want string }{
 		{"as etcd", remoteClient, local},
-		{"as etcd" + dns, remoteClient, local},
 		{"as etcd --advertise-client-urls http://proxy.test:80" + peerFlag, remoteClient, local},
 		{"as etcd", "http://127.0.0.1:2379," + remoteClient, local},
 		{"as etcd", "http://127.0.0.1:1", "http://localhost:2380 http://127.0.0.1:1"},
@@ -89,10 +89,44 @@ func TestResume_plaintextPorts(t *testing.T) {
 }
 
 func TestIdentify_asEtcdListensOnLocalhost(t *testing.T) {
-	for _, flags := range []string{"--discovery-dns peers.test", "--initial-advertise-peer-urls " + remotePeer} {
-		got, err := listenersOf(t, "as etcd "+flags, remoteClient, false)
-		if err != nil || got != "http://localhost:2380 http://localhost:2379" {
-			t.Errorf("%s: listens on %s, %v", flags, got, err)
+	got, err := listenersOf(t, "as etcd --initial-advertise-peer-urls "+remotePeer, remoteClient, false)
+	if err != nil || got != "http://localhost:2380 http://localhost:2379" {
+		t.Errorf("listens on %s, %v", got, err)
+	}
+}
+
+func TestListenURLs_asEtcdWithPeers(t *testing.T) {
+	plan := bootstrap.Plan{Self: 1, PeerURLs: []string{remotePeer}, ClientURLs: []string{remoteClient}, Members: []bootstrap.Member{{ID: 1}, {ID: 2}}}
+
+	err := hostWithFlags(t, "as etcd").CheckPorts(t.Context(), plan)
+	refusal, _ := problem.From(err)
+	if refusal.Code != unnamedPort {
+		t.Fatalf("got %v", err)
+	}
+
+	for i, want := range []string{"--listen-peer-urls http://localhost:2380", "--listen-peer-urls http://0.0.0.0:2380"} {
+		if got := refusal.Remedies[i].Text; !strings.HasSuffix(got, want) {
+			t.Errorf("got the advice %q, want %s", got, want)
+		}
+		testkit.Must(t, hostWithFlags(t, "as etcd "+want).CheckPorts(t.Context(), plan))
+	}
+
+	for _, url := range []string{"http://127.0.0.1:12380", "https://192.0.2.1:2380"} {
+		plan.PeerURLs = []string{url}
+		testkit.Must(t, hostWithFlags(t, "as etcd").CheckPorts(t.Context(), plan))
+	}
+}
+
+func TestLogReachability_namesTheOrigin(t *testing.T) {
+	for flags, want := range map[string]string{"": "derived the peer listen URLs", "as etcd": "only on localhost"} {
+		var log testkit.Buffer
+		h := hostWithFlags(t, flags+" --initial-advertise-peer-urls "+remotePeer)
+		h.Log = zerolog.New(&log)
+
+		plan := bootstrap.Plan{PeerURLs: []string{remotePeer}, ClientURLs: []string{"http://localhost:2379"}}
+		testkit.Must(t, h.Identify(t.Context(), plan, false, "", nil))
+		if !log.Has(want) {
+			t.Errorf("%q: the log lacks %q: %s", flags, want, log.String())
 		}
 	}
 }
@@ -104,6 +138,7 @@ func TestUnnamedPort_remediesWork(t *testing.T) {
 		},
 		"--initial-advertise-peer-urls " + remotePeer: {"http://:2380 http://localhost:2379", "http://:2380 http://0.0.0.0:2379"},
 		"--discovery-dns peers.test":                  {"http://localhost:2380 http://localhost:2379", "http://0.0.0.0:2380 http://0.0.0.0:2379"},
+		"as etcd --discovery-dns peers.test":          {"http://localhost:2380 http://localhost:2379", "http://0.0.0.0:2380 http://localhost:2379"},
 		"--discovery-dns peers.test --listen-client-urls http://127.0.0.1:1": {
 			"http://localhost:2380 http://127.0.0.1:1", "http://0.0.0.0:2380 http://127.0.0.1:1",
 		},

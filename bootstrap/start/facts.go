@@ -24,6 +24,8 @@ type Database struct {
 	// a start can repair it.
 	Known       bool
 	Incarnation string
+	// Members is the number of its current members.
+	Members int
 	// ListsMember: the directory's member is among its current or removed members.
 	ListsMember bool
 	// NeedsIncarnation: the member's own database is known to have its cluster's incarnation ID.

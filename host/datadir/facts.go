@@ -47,7 +47,7 @@ func (d *Dir) Database(id Identity) start.Database {
 func (d *Dir) DatabaseWith(id Identity, incarnation string, members *fsm.Members) start.Database {
 	_, listed := members.Get(id.MemberID)
 	return start.Database{
-		Path: d.StatePath(), Known: true, Incarnation: incarnation,
+		Path: d.StatePath(), Known: true, Incarnation: incarnation, Members: len(members.All()),
 		ListsMember: listed || members.Removed(id.MemberID), NeedsIncarnation: id.StateHasIncarnation,
 	}
 }
