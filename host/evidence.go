@@ -71,7 +71,7 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 		},
 	}
 
-	h.addDiscoverySettings(&e.Settings)
+	h.addIncompleteSettings(&e.Settings)
 	if c.WalDir != "" {
 		e.Dir.AbsoluteWAL = absolute(c.WalDir)
 	}
@@ -106,11 +106,13 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 	return e
 }
 
-// addDiscoverySettings adds the facts that reveal an incomplete setup of discovery.
-func (h *Host) addDiscoverySettings(s *start.Settings) {
-	empty := config.EmptyDiscoveryOf(h.UserConfig)
+// addIncompleteSettings adds the facts that reveal an incomplete setup.
+func (h *Host) addIncompleteSettings(s *start.Settings) {
+	empty := config.EmptySettingsOf(h.UserConfig)
 	s.EmptyDiscovery = empty.Flags
 	s.EmptyPlaceholders = empty.Placeholders
+	s.EmptyDataDir = empty.DataDir
+	s.EmptyBackupTo = empty.BackupTo
 	s.ExpectsPeers = h.Config.ClusterSecretFile != "" || !config.OnlyLocal(h.Config.AdvertisePeerURLs.Strings())
 
 	s.DefaultSecret = config.DefaultClusterSecretFile

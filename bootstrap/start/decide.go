@@ -9,8 +9,8 @@ type rule func(Evidence) Step
 
 // localRules come first in every situation, and need nothing from other hosts; see local.go and record.go.
 var localRules = []rule{
-	takeOver, removedEarlier, supersededEarlier, misplacedLog, lostData, foundedEmpty, emptyDiscovery, forgottenSecret,
-	anotherMember, foreignLog, foreignDatabase, leftBehind, replacedCluster, rolledBack,
+	takeOver, removedEarlier, supersededEarlier, misplacedLog, lostData, foundedEmpty, emptyDataDir, emptyDiscovery,
+	forgottenSecret, anotherMember, foreignLog, foreignDatabase, leftBehind, replacedCluster, rolledBack,
 }
 
 // The rules for each situation. The first one that applies decides, and the last one always applies.
@@ -18,7 +18,8 @@ var (
 	// bootstrapRules are for a host without a member to resume; see request.go, join.go, etcd.go, traces.go and found.go.
 	bootstrapRules = []rule{
 		awaitReplaced, useToken, keepRemovedData, joinIfAdded, awaitAddition, awaitMembers, respectSilence,
-		awaitTakeOver, keepEtcdFiles, respectRecords, respectBackups, respectSecretAge, respectObjections, refuseLoneRestore, found,
+		awaitTakeOver, keepEtcdFiles, respectRecords, respectBackups, respectSecretAge, respectObjections,
+		emptyBackupTo, refuseLoneRestore, found,
 	}
 	// memberRules are for a member that starts or runs; see heal.go and member.go.
 	memberRules = []rule{

@@ -112,6 +112,19 @@ var localDecisions = []decisionCase{
 	{"restore into a founder's directory", member, func(e *Evidence) { e.Dir.Content, e.Settings.Restore = Founding, true }, Refuse, WrongData, FixSettings},
 	{"empty discovery flag", emptyHost, func(e *Evidence) { e.Settings.EmptyDiscovery = []string{"discovery"} }, Refuse, NoDiscovery, FixSettings},
 	{"empty discovery flag of a member", member, func(e *Evidence) { e.Settings.EmptyDiscovery = []string{"discovery"} }, Resume, "", 0},
+	{"empty --data-dir", emptyHost, func(e *Evidence) { e.Settings.EmptyDataDir = true }, Refuse, EmptySetting, FixSettings},
+	{"empty --data-dir of a member", member, func(e *Evidence) { e.Settings.EmptyDataDir = true }, Resume, "", 0},
+	{"empty --backup-to", emptyHost, func(e *Evidence) { e.Settings.EmptyBackupTo = true }, Refuse, EmptySetting, FixSettings},
+	{"empty --backup-to of a member", member, func(e *Evidence) { e.Settings.EmptyBackupTo = true }, Resume, "", 0},
+	{"empty --backup-to and a restore", unmounted, func(e *Evidence) {
+		e.Settings.EmptyBackupTo = true
+		e.Settings.Restore = true
+	}, Restore, "", 0},
+	{"empty --backup-to of a host that joins", emptyHost, func(e *Evidence) {
+		e.Settings.EmptyBackupTo = true
+		e.Settings.NeedsConsent = true
+		e.Peers[0] = servingPeer(urlB, 2, ourCluster)
+	}, Wait, NotAdded, AddHost},
 	{"empty key of a sample file", emptyHost, func(e *Evidence) { e.Settings.EmptyPlaceholders = []string{"discovery"} }, Form, "", 0},
 	{"empty key on one of several hosts", emptyHost, func(e *Evidence) {
 		e.Settings.EmptyPlaceholders = []string{"discovery"}

@@ -56,6 +56,8 @@ type Settings struct {
 	// EmptyDiscovery are the discovery flags that have no value, if the host has no other source of peers.
 	// EmptyPlaceholders are the same for variables and keys.
 	EmptyDiscovery, EmptyPlaceholders []string
+	// EmptyDataDir and EmptyBackupTo: --data-dir or --backup-to is present, but has no value.
+	EmptyDataDir, EmptyBackupTo bool
 	// ExpectsPeers: the host has a cluster secret, or advertises a peer URL beyond loopback.
 	ExpectsPeers bool
 	// UnprotectedDiscovery is the flag of a source that lists only addresses, if no setting provides certificates

@@ -128,6 +128,18 @@ func addressBits(peerURL string) int {
 	return addr.Addr().BitLen()
 }
 
+// emptyBackupTo refuses to form a cluster without the backups that its settings ask for. An existing cluster needs its
+// members, so those start, and report it.
+func emptyBackupTo(e Evidence) Step {
+	if !e.Settings.EmptyBackupTo || !e.beginsEmptyCluster() {
+		return Step{}
+	}
+
+	return newProblem(EmptySetting, "--backup-to is empty, so the new cluster would have no backups").
+		or(FixSettings, adviceSetValue).
+		or(FixSettings, "to run without backups, remove the flag, variable or key").refuse()
+}
+
 // found forms or restores a cluster: with the listed members, or with those that package formation chooses.
 func found(e Evidence) Step {
 	s := e.Settings

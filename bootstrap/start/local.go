@@ -62,6 +62,19 @@ func foundedEmpty(e Evidence) Step {
 		or(FixSettings, "otherwise start without --restore-from").refuse()
 }
 
+// emptyDataDir keeps a new member out of the working directory, which the operator has not chosen.
+func emptyDataDir(e Evidence) Step {
+	if !e.Settings.EmptyDataDir || !e.startsEmpty() {
+		return Step{}
+	}
+
+	return newProblem(EmptySetting, "--data-dir is empty, so this host would start without data in %s", e.Dir.AbsolutePath).
+		or(FixSettings, adviceSetValue).
+		or(FixSettings, "to use that directory, remove the flag").refuse()
+}
+
+const adviceSetValue = "set the value, and check the command or variable that provides it"
+
 // emptyDiscovery refuses a discovery setting whose value got lost, as after a failed command in a script. Each host
 // would form its own cluster. etcd's sample files have empty variables and keys, so those count only if other
 // settings suggest that there are several hosts.
@@ -76,7 +89,7 @@ func emptyDiscovery(e Evidence) Step {
 	}
 
 	return newProblem(NoDiscovery, "--%s is empty, so this host would form a separate cluster", strings.Join(empty, " or --")).
-		or(FixSettings, "set the value, and check the command or variable that provides it").
+		or(FixSettings, adviceSetValue).
 		or(FixSettings, "for a single-member cluster, remove each empty flag, variable and key for finding peers").refuse()
 }
 

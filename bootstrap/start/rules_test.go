@@ -81,6 +81,8 @@ var unmodeledRules = map[string]string{
 	"respectObjections": "hosts with different clocks or destinations",
 	"foundedEmpty":      "a crash between the writes of a first start",
 	"emptyDiscovery":    "settings without a value",
+	"emptyDataDir":      "settings without a value",
+	"emptyBackupTo":     "settings without a value",
 	"forgottenSecret":   "certificates",
 	"refuseLoneRestore": "settings that list only their own host",
 	"useToken":          "join tokens",

@@ -37,6 +37,7 @@ type Cause = problem.Code
 const (
 	Forming        Cause = "forming"         // the founders have not all consented yet
 	SilentHosts    Cause = "silent-hosts"    // a host that may have the data does not respond
+	EmptySetting   Cause = "empty-setting"   // --data-dir or --backup-to has no value
 	EarlierCluster Cause = "earlier-cluster" // a host record, backups or an old cluster secret show that there has been a cluster
 	NoMember       Cause = "no-member"       // the host only joins, and no member responds
 	NoPeer         Cause = "no-peer"         // the same, and every address refuses connections

@@ -130,7 +130,7 @@ type Config struct {
 	source       *source                // see WithSource
 	anySecretAge bool                   // see WithAnySecretAge
 	asEtcd       bool                   // see AsEtcd
-	empty        EmptyDiscovery         // see WithEmptyDiscovery
+	empty        EmptySettings          // see WithEmptySettings
 	// JoinTokenFile lets a host without the secret join a running cluster, once. Join has peer
 	// URLs of members to ask before those in the file.
 	JoinTokenFile string

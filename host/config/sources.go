@@ -74,20 +74,23 @@ func PeerSourceFlags() (flags []string) {
 	return flags
 }
 
-// EmptyDiscovery has the sources of peers that are present without a value, in settings that choose no source.
-type EmptyDiscovery struct {
-	// Flags are on the command line. Placeholders are variables or keys, which etcd's sample files leave empty.
+// EmptySettings are present without a value, as after a script has used an unset variable.
+type EmptySettings struct {
+	// Flags and Placeholders are sources of peers, in settings that choose no source. Flags are on the command line.
+	// Placeholders are variables or keys, which etcd's sample files leave empty.
 	Flags, Placeholders []string
+	// DataDir counts only on the command line, because of those samples. BackupTo counts everywhere.
+	DataDir, BackupTo bool
 }
 
-// WithEmptyDiscovery returns c with its empty discovery settings, which its fields cannot tell from absent ones.
-func WithEmptyDiscovery(c Config, empty EmptyDiscovery) Config {
+// WithEmptySettings returns c with its empty settings, which its fields cannot tell from absent ones.
+func WithEmptySettings(c Config, empty EmptySettings) Config {
 	c.empty = empty
 	return c
 }
 
-// EmptyDiscoveryOf returns what WithEmptyDiscovery has set.
-func EmptyDiscoveryOf(c Config) EmptyDiscovery { return c.empty }
+// EmptySettingsOf returns what WithEmptySettings has set.
+func EmptySettingsOf(c Config) EmptySettings { return c.empty }
 
 // RegistersFromHost reports whether a new member may take its name and URLs from its host when it registers. That
 // opens its ports to the network, so only the built-in CA may decide who connects.

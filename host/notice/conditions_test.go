@@ -28,7 +28,10 @@ func TestNotices_ofSettings(t *testing.T) {
 	c.RestoreFrom = filepath.Join(t.TempDir(), "snapshot.db")
 	testkit.Must(t, os.WriteFile(c.RestoreFrom, nil, 0o600))
 
+	c = config.WithEmptySettings(c, config.EmptySettings{BackupTo: true})
+
 	found := testhealth.Of(Settings(c, true)...)
+	testhealth.Provoked(t, "backup-to-empty", found...)
 	testhealth.Provoked(t, "auto-repair", found...)
 	testhealth.Provoked(t, "strict-reconfig-check", found...)
 	testhealth.Provoked(t, "audit-log", found...)

@@ -25,6 +25,7 @@ func Settings(c config.Config, joined bool) (notes []*Notice) {
 		{!c.StrictReconfigCheck, health.ReconfigCheckOff},
 		{c.AuditLog != "" && c.AuditLevel == audit.None.String(), health.AuditLogUnused},
 		{int(c.BcryptCost) < token.MinCost || int(c.BcryptCost) > token.MaxCost, health.BcryptCostIgnored},
+		{config.EmptySettingsOf(c).BackupTo, health.BackupToEmpty},
 		{c.ForceNewCluster, health.ForceNewClusterLeft},
 		{restoresFromFile(c), health.RestoreFromFile},
 		{c.RestoreFrom != "" && joined, health.RestoreFromUnused},

@@ -38,6 +38,12 @@ var (
 		Message:  "--audit-log has no effect, because --audit-level is none",
 		Remedies: remedies{do("set another level, or remove the flag")},
 	})
+	BackupToEmpty = declare(Kind{
+		Code:     "backup-to-empty",
+		Severity: Warning,
+		Message:  "--backup-to is empty, so this member takes no backups",
+		Remedies: remedies{do("set the destination, or remove the flag, variable or key")},
+	})
 	BcryptCostIgnored = declare(Kind{
 		Code:     "bcrypt-cost",
 		Severity: Note,

@@ -1,29 +1,10 @@
 package settings
 
 import (
-	"slices"
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/host/config"
 )
-
-// noteEmptyDiscovery passes a discovery setting without a value on to the decision of the start.
-func (s *Settings) noteEmptyDiscovery() {
-	if config.PeerSourceOf(s.Config).Flag != "" {
-		return
-	}
-
-	var empty config.EmptyDiscovery
-	for _, flag := range config.PeerSourceFlags() {
-		if _, given := s.given[flag]; given {
-			empty.Flags = append(empty.Flags, flag)
-		} else if slices.Contains(s.leftEmpty, flag) {
-			empty.Placeholders = append(empty.Placeholders, flag)
-		}
-	}
-	s.Config = config.WithEmptyDiscovery(s.Config, empty)
-}
 
 // discoveryFlags configure the discovery service that this member registers with, and the one that it can
 // provide to other clusters.

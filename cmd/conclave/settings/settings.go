@@ -85,7 +85,7 @@ func Read(flags []Given, environ []string, defaults Defaults) *Settings {
 	s.refuse(s.chooseDirectory(defaults))
 	s.refuse(s.checkIgnoredBootstrap())
 	s.refuse(s.checkV2(environ))
-	s.noteEmptyDiscovery()
+	s.noteEmpty()
 	s.adjust()
 	if s.given["initial-cluster-state"] == daemon.ClusterStateNew { // unlike the default, it says that there is no cluster yet
 		s.Config = config.WithAnySecretAge(s.Config)
