@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
@@ -72,7 +73,7 @@ func FindMember(c *cli.Context, s Search) *Member {
 	server := settings.Read(s.Flags, os.Environ(), settings.OwnDefaults)
 	hasVariables := server.GivenBesides(sharedFlags...)
 	if s.NeedsDirectory {
-		hasVariables = server.Config.DataDir != ""
+		hasVariables = leadsToMember(server)
 	}
 	switch {
 	case len(s.Flags) > 0:
@@ -88,6 +89,18 @@ func FindMember(c *cli.Context, s Search) *Member {
 		service.Settings = server
 	}
 	return service
+}
+
+// leadsToMember reports whether the settings name a data directory, or have found one that is in use. An unused one
+// in the working directory, such as default.etcd, must not hide the service's member.
+func leadsToMember(server *settings.Settings) bool {
+	dir := server.Config.DataDir
+	if dir == "" {
+		return false
+	}
+
+	named := (&Member{Settings: server}).NamesDirectory()
+	return named || len(host.LocalMember(dir)) > 0 || host.WaitingFor(dir) != ""
 }
 
 // MemberOptions are the options of MemberSettings.

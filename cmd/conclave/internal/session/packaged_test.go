@@ -76,6 +76,22 @@ func TestMemberSettings_overridesDoNotSelect(t *testing.T) {
 	}
 }
 
+func TestFindMember_leftoverDirectory(t *testing.T) {
+	installService(t, "", "data-dir: usual")
+	testkit.Must(t, os.MkdirAll("default.etcd/member/snap", 0o700))
+	testkit.Must(t, os.WriteFile("default.etcd/member/snap/db", []byte("data"), 0o600))
+	search := Search{Service: true, NeedsDirectory: true}
+
+	if got := FindMember(nil, search).Config.DataDir; got != "usual" {
+		t.Errorf("the data directory is %q, want the service's", got)
+	}
+
+	t.Setenv("ETCD_DATA_DIR", "default.etcd")
+	if got := FindMember(nil, search).Config.DataDir; got != "default.etcd" {
+		t.Errorf("the data directory is %q, want the variable's", got)
+	}
+}
+
 func TestUseServiceCredentials(t *testing.T) {
 	want := map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "a=b", "AWS_REGION": "shell", "CONCLAVE_CERT": "shell"}
 	for name := range want {
