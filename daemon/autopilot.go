@@ -38,6 +38,9 @@ func (a *attempt) autopilotOptions() *autopilot.Options {
 
 	// Without --cluster-size, the target size starts as the number of voters, which is the size of a token.
 	o := &autopilot.Options{Seed: int(a.host.Config.ClusterSize), OwnMembers: config.ListsOwnMembers(a.host.Config)}
+	if a.host.ID.Recovered != nil { // its only voter says nothing about the size
+		o.Seed = config.RecoveredSize(a.host.Config)
+	}
 	if !o.OwnMembers {
 		o.Discover = a.discovered.URLs
 	}

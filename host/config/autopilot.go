@@ -29,6 +29,13 @@ func UsesConsent(c Config) bool {
 // only the founders.
 func ListsOwnMembers(c Config) bool { return c.Autopilot && PeerSourceOf(c).registry }
 
+// RecoveredSize returns the target size of autopilot after a recovery: --cluster-size, or else the number of members in
+// a static list, which have formed the cluster.
+func RecoveredSize(c Config) int {
+	listed, _ := bootstrap.ParseRunningCluster(c.InitialCluster) // other sources have no list
+	return cmp.Or(int(c.ClusterSize), min(len(listed), autopilot.MaxSize), 1)
+}
+
 // ValidZone matches the values of --zone.
 var ValidZone = lazy.Regexp(`^[A-Za-z0-9._/-]{0,63}$`)
 

@@ -23,7 +23,7 @@ const (
 
 // Options are the settings of a member with --autopilot.
 type Options struct {
-	// Seed is --cluster-size, or 0.
+	// Seed is the first target size that the settings describe, or 0.
 	Seed int
 	// Discover returns the peer URLs in the latest answer of discovery, or why there is none. It
 	// must not block.

@@ -94,6 +94,27 @@ func TestDisaster_recoverAndRegrow(t *testing.T) {
 	g.awaitData("m1 m2 m3")
 }
 
+func TestDisaster_recoverWithStaticList(t *testing.T) {
+	g := newGroup(t, 3, 0)
+	var entries []string
+	for _, m := range g.hosts("m1 m2 m3") {
+		entries = append(entries, m.Name+"="+m.PeerURL)
+	}
+	g.configure = func(cfg *daemon.Config) {
+		cfg.DiscoveryDNS = ""
+		cfg.DiscoverySRVServer = ""
+		cfg.InitialCluster = strings.Join(entries, ",")
+	}
+	g.form("m1 m2 m3")
+	g.awaitData("m1 m2 m3")
+
+	g.stop("m1 m2 m3")
+	_, err := g.command("recover", "--yes", "--data-dir", g.host("m1").Dir, "--cluster-secret-file", g.SecretFile)
+	must(t, err)
+	g.start("m1")
+	g.awaitTarget("m1", 3)
+}
+
 // The recovered cluster rejects the old members' certificates. They must exit nevertheless, or two of
 // them would form the old cluster again.
 func TestDisaster_rejectedOldMembersExit(t *testing.T) {

@@ -143,22 +143,31 @@ func rejoinAdvice(member *daemon.Config) string {
 	switch {
 	case member == nil:
 		return addByHand + fmt.Sprintf(replaceDiscovery, "discovery-srv or any other discovery flag") +
-			"With --autopilot, skip step 1 and --initial-cluster: the hosts are added automatically, up to --cluster-size.\n" +
+			"With --autopilot, skip step 1 and --initial-cluster: the hosts are added automatically, up to --cluster-size or the length of that list.\n" +
+			"If the member has neither, run conclave member resize SIZE first.\n" +
 			"With --autopilot and a discovery URL or token, run conclave member resize SIZE first, keep step 1, and change no flag.\n" + notNew
 	case config.ListsOwnMembers(*member):
 		return "Keep the other hosts stopped. Set the number of voters with conclave member resize SIZE, and add the hosts one at a time:\n" +
 			"  1. conclave member add NAME --peer-urls=URL\n" +
 			"  2. Run conclave reset on that host, and start it with its usual settings.\n"
 	case member.Autopilot && member.InitialClusterState == daemon.ClusterStateExisting:
-		return resetOthers + "Then start it, and autopilot adds it. It must have initial-cluster-state existing, as this host has.\n"
+		return sizeAdvice(*member) + resetOthers + "Then start it, and autopilot adds it. It must have initial-cluster-state existing, as this host has.\n"
 	case member.Autopilot:
-		return resetOthers + "Then start it with --initial-cluster-state existing, and autopilot adds it.\n" + notNew
+		return sizeAdvice(*member) + resetOthers + "Then start it with --initial-cluster-state existing, and autopilot adds it.\n" + notNew
 	}
 
 	if source := config.PeerSourceOf(*member).Flag; source != "" && source != "initial-cluster" {
 		return addByHand + fmt.Sprintf(replaceDiscovery, source) + notNew
 	}
 	return addByHand + notNew
+}
+
+// sizeAdvice says how many voters autopilot will keep.
+func sizeAdvice(member daemon.Config) string {
+	if size := config.RecoveredSize(member); size > 1 {
+		return fmt.Sprintf("Autopilot's target size is now %d voters.\n", size)
+	}
+	return "Autopilot's target size is now 1, so no other host would vote. Set the number of voters with conclave member resize SIZE.\n"
 }
 
 // printRecoveryPlan prints what the new cluster will contain, and what may be missing.

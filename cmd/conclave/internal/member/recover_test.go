@@ -84,3 +84,22 @@ func TestRejoinAdvice_onlyWhatApplies(t *testing.T) {
 		}
 	}
 }
+
+func TestRejoinAdvice_targetSize(t *testing.T) {
+	const list = "m1=https://m1:2380,m1=https://m1:2381,m2=https://m2:2380,m3=https://m3:2380"
+
+	for name, c := range map[string]struct {
+		member daemon.Config
+		want   string
+	}{
+		"static list":       {daemon.Config{InitialCluster: list}, "3 voters"},
+		"list and size":     {daemon.Config{InitialCluster: list, ClusterSize: 2}, "2 voters"},
+		"lists only itself": {daemon.Config{InitialCluster: "m1=https://m1:2380"}, "member resize"},
+		"only joins":        {daemon.Config{DiscoverySRV: "example.com", InitialClusterState: daemon.ClusterStateExisting}, "member resize"},
+	} {
+		c.member.Autopilot = true
+		if advice := rejoinAdvice(&c.member); !strings.Contains(advice, c.want) {
+			t.Errorf("%s: the advice lacks %q:\n%s", name, c.want, advice)
+		}
+	}
+}
