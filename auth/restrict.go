@@ -94,6 +94,52 @@ func (v *View) AddsNothingTo(earlier *View) bool {
 	return v.revision == earlier.revision && v.minRevision == v.revision && !newlyEnabled
 }
 
+// RemovedIn names the access in v that fork, a state of another branch of the cluster, has lost since that branch began
+// with base. What base lacks does not count, because the branch never had it.
+func (v *View) RemovedIn(fork, base *View) (removed []string) {
+	note := func(format string, args ...any) { removed = append(removed, fmt.Sprintf(format, args...)) }
+	if fork.enabled && !base.enabled && !v.enabled {
+		note("access without authentication")
+	}
+
+	for _, name := range v.Users() {
+		u, first, last := v.User(name), base.User(name), fork.User(name)
+		if first == nil {
+			continue
+		}
+		if last == nil {
+			note("user %q", name)
+			continue
+		}
+
+		if !bytes.Equal(last.password, first.password) && !bytes.Equal(last.password, u.password) {
+			note("the password of user %q", name)
+		}
+		for _, role := range u.roles {
+			if slices.Contains(first.roles, role) && !slices.Contains(last.roles, role) {
+				note("role %q of user %q", role, name)
+			}
+		}
+	}
+
+	for _, name := range v.Roles() {
+		switch first, last := base.Role(name), fork.Role(name); {
+		case first == nil:
+		case last == nil:
+			note("role %q", name)
+		case v.Role(name).restrictTo(first, func(string, ...any) {}).exceeds(last):
+			note("permissions of role %q", name)
+		}
+	}
+	return removed
+}
+
+// exceeds reports whether r has a permission or a privilege that other lacks.
+func (r *Role) exceeds(other *Role) (found bool) {
+	r.restrictTo(other, func(string, ...any) { found = true })
+	return found
+}
+
 // restrictTo returns r without the permissions and privileges that a later version of it lacks. Where
 // one was narrowed, the narrower one takes its place.
 func (r *Role) restrictTo(later *Role, note func(string, ...any)) *Role {

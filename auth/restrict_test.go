@@ -137,3 +137,23 @@ func TestSucceeds(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedIn(t *testing.T) {
+	const base = "role r READ:a:c backup; role s; user u p r s; user v p"
+
+	for name, c := range map[string]struct{ backup, fork, want string }{
+		"never had":         {"role r READ:a:z backup renew; role s; role t; user u q r s t; user v p; user w p", base, ""},
+		"only additions":    {base, base + "; role t; user w p t", ""},
+		"removed in both":   {"role r READ:a:c; user u q r", "role r READ:a:c; user u q r", ""},
+		"user and role":     {base, "role r READ:a:c backup; user u p r", `role "s" of user "u", user "v", role "s"`},
+		"password":          {base, "role r READ:a:c backup; role s; user u q r s; user v p", `the password of user "u"`},
+		"privilege":         {base, "role r READ:a:c; role s; user u p r s; user v p", `permissions of role "r"`},
+		"widened in backup": {"role r READ:a:z", "role r backup", `permissions of role "r"`},
+		"authentication":    {base, base + "; user root p root; on", "access without authentication"},
+	} {
+		removed := storeFrom(t, c.backup).View().RemovedIn(storeFrom(t, c.fork).View(), storeFrom(t, base).View())
+		if got := strings.Join(removed, ", "); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

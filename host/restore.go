@@ -154,8 +154,8 @@ type Restore struct {
 }
 
 // PreviewRestore builds the state that the settings would restore, in a file at path, with only this host's old data.
-// It contacts no other host, and changes neither the data directory nor the store. If only the choice of CAs is missing,
-// it returns both the result and an error.
+// It contacts no other host, and changes neither the data directory nor the store. If only a choice of the operator is missing,
+// it may return both the result and an error.
 func (h *Host) PreviewRestore(ctx context.Context, path string) (*Restore, error) {
 	if err := h.CheckSecretDates(); err != nil { // the hosts could not connect to each other
 		return nil, err

@@ -43,6 +43,7 @@ type Result struct {
 	// newest is the access at End, if it has been read. beside is as for fsm.KeepSuccessorRevocations.
 	newest *fsm.Access
 	beside bool
+	forks  []Fork
 }
 
 // Build is Replay and Complete, for a restore that takes nothing from old data.
@@ -67,7 +68,7 @@ func (p Plan) Replay(ctx context.Context, path string) (r Result, err error) {
 }
 
 // Complete applies what the hosts' old data knows to the result of Replay, and decides about the revision and the CAs.
-// accessFile is the file that old.Access identifies. If only the choice of CAs fails, it sets Trust.
+// accessFile is the file that old.Access identifies. If only the choice of CAs or a Fork stops it, it sets Trust.
 func (r *Result) Complete(old OldData, accessFile string) error {
 	if r.Margin > 0 {
 		highest := max(max(r.Choice.Newest, r.At.Revision)+r.skippedRevisions, old.Revision)
@@ -84,9 +85,11 @@ func (r *Result) Complete(old OldData, accessFile string) error {
 		return err
 	}
 	if r.Trust = ledger.Trust(); r.Trust != nil {
-		r.KeptCAs, err = r.KeepCAs(*r)
+		if r.KeptCAs, err = r.KeepCAs(*r); err != nil {
+			return err
+		}
 	}
-	return err
+	return r.checkForks()
 }
 
 // replayWindow writes the state at the target to path, from a snapshot and the segments after it.
@@ -191,9 +194,19 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("revocations and changes to users after %s are unknown, because %s; unless another host has later data, repeat them after the start", r.KnownUntil(zone), r.Unknown))
 	}
 	for _, lost := range r.Choice.Abandoned {
-		warnings = append(warnings, "the writes, revocations and evictions of another incarnation are lost; if it evicted a host or replaced the cluster secret, restore with new CAs and a new secret: "+lost)
+		warnings = append(warnings, r.describeAbandoned(lost))
 	}
 	return facts, append(warnings, r.warnings...)
+}
+
+// describeAbandoned returns the warning for one of Choice.Abandoned.
+func (r Result) describeAbandoned(incarnation string) string {
+	const advice = "if it evicted a host or replaced the cluster secret, restore with new CAs and a new secret"
+	if r.WantsAccess() {
+		return "the writes of another incarnation are lost: " + incarnation +
+			". Only if no host has its data, its revocations and evictions are lost too; then, " + advice
+	}
+	return "the writes, revocations and evictions of another incarnation are lost; " + advice + ": " + incarnation
 }
 
 // KnownUntil names the moment up to which the state has all revocations. For a file it gives no time,

@@ -53,10 +53,6 @@ func (a Access) newerThan(b Access) bool {
 // ErrNotLater means that a member's data is not later than the backups, or is of a cluster that theirs has replaced.
 var ErrNotLater = errors.New("it is not later than the backup")
 
-// ErrEarlierFork means that a member's cluster came from the backups' cluster before the restored state. What it lacks
-// may have been removed, or may not have existed yet.
-var ErrEarlierFork = errors.New("its cluster was restored or recovered from an earlier state")
-
 // WantsAccess reports whether the restore keeps the removals of access that old data records.
 func (r Result) WantsAccess() bool { return !r.Copy && !r.ExactAccess }
 
@@ -86,7 +82,7 @@ func (r Result) CheckLineage(origin branch.Record, end branch.Mark) (successor b
 		restored = r.End
 	}
 	if comparePositions(fork, restored) < 0 {
-		return false, ErrEarlierFork
+		return false, errors.New("its cluster was restored or recovered from an earlier state")
 	}
 	return true, nil
 }

@@ -211,6 +211,10 @@ func (d *Dir) stage(cfg RestoreConfig, id Identity, built *restore.Result) (r Re
 	if err != nil {
 		return r, err
 	}
+
+	if built == nil { // otherwise stageReplayed has done it
+		s.staged().keepFirstUsers(cfg.Log)
+	}
 	return r, d.chownToOwner(s.stagePath(), s.externalWAL())
 }
 

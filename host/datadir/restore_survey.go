@@ -68,6 +68,8 @@ type surveyor struct {
 	state, access string
 	now           time.Time
 	log           zerolog.Logger
+	// reachedBackups: a member of the backups' own cluster was read, so that cluster has replaced the remaining ones.
+	reachedBackups bool
 }
 
 // read adds one member to the survey. Access comes from the first member that continues the backups.
@@ -139,15 +141,12 @@ func (s *surveyor) takeAccess(old *Dir, state string, origin branch.Record, end 
 		refusal = s.built.CheckAccess(s.access, successor, s.now)
 	}
 
+	s.reachedBackups = s.reachedBackups || origin.ID == s.built.Choice.Head.ID
 	switch {
 	case errors.Is(refusal, restore.ErrNotLater):
 		return nil
-	case errors.Is(refusal, restore.ErrEarlierFork):
-		s.Warnings = append(s.Warnings, fmt.Sprintf("the revocations and changes to users in %s are undone, because %v; repeat them after the start", old.Path, refusal))
-		return nil
 	case refusal != nil:
-		s.Ignored = append(s.Ignored, fmt.Sprintf("Not used: the users and revocations in %s, because %v", old.Path, refusal))
-		return nil
+		return s.passOver(old, state, origin, refusal)
 	}
 
 	content, err := os.ReadFile(s.access)
@@ -158,6 +157,41 @@ func (s *surveyor) takeAccess(old *Dir, state string, origin branch.Record, end 
 	s.Source = old.Path
 	s.Access = restore.Access{Successor: successor, Revision: end.Revision, Index: end.Index, Size: int64(len(content)), SHA256: AccessSum(content)}
 	return nil
+}
+
+// passOver handles a member whose access cannot be taken. The restore must still not undo what a fork has removed.
+func (s *surveyor) passOver(old *Dir, state string, origin branch.Record, reason error) error {
+	if origin.Parent != "" && !origin.Copy && !s.reachedBackups {
+		access, err := fsm.ReadAccess(state)
+		if err != nil {
+			return err
+		}
+		base, err := fsm.ReadAccess(old.firstUsersPath())
+		if err != nil { // a member that joined later has no such file
+			base = nil
+		}
+
+		related, err := s.built.AddFork(restore.Fork{Path: old.Path, Origin: origin, Access: access, Base: base, Now: s.now})
+		if related || err != nil {
+			return err
+		}
+	}
+
+	s.Ignored = append(s.Ignored, fmt.Sprintf("Not used: the users and revocations in %s, because %v", old.Path, reason))
+	return nil
+}
+
+// firstUsersPath has the users and roles with which a restored or recovered cluster began. They let a later restore tell
+// those that the cluster has removed from those that it never had.
+func (d *Dir) firstUsersPath() string { return d.memberPath("first-users") }
+
+// keepFirstUsers creates that file in a staged directory. A failure does not stop the caller, because it only makes that
+// later restore stricter.
+func (d *Dir) keepFirstUsers(log zerolog.Logger) {
+	if err := fsm.ExtractUsers(d.StatePath(), d.firstUsersPath()); err != nil {
+		err = errors.Join(err, durable.Remove(d.firstUsersPath()))
+		log.Warn().Err(err).Msg("cannot record the users with which the cluster begins")
+	}
 }
 
 // AccessSum returns restore.Access.SHA256 for the content of a file.

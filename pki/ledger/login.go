@@ -76,7 +76,7 @@ func (l *Ledger) revokeLogins(rule string, now int64) {
 			l.markRevoked(i.GetSerial(), i.GetNotAfter(), cmp.Or(now, i.GetAt()), false)
 		}
 	}
-	l.requireInventory(separator+"login rule "+rule, false) // so that Replace can tell which ledger is newer
+	l.requireInventory(ruleKey(rule), false) // so that Replace can tell which ledger is newer
 }
 
 // putRule stores a rule, or removes it if r is nil.

@@ -2,8 +2,11 @@ package ledger
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"go.etcd.io/bbolt"
@@ -134,6 +137,56 @@ func (v *View) ChangesSince(old *View) (changes []string) {
 		note("the cluster secret, the host keys and the recovery keys are the newer ones")
 	}
 	return changes
+}
+
+// RevokedIn names what v accepts, although fork, a ledger of another branch of the cluster, has revoked it. hasAccess
+// reports whether a user has access in v's state, and forkHasUser whether it exists in that of fork.
+func (v *View) RevokedIn(fork *View, now int64, hasAccess, forkHasUser func(name string) bool) (revoked []string) {
+	if !v.SharesCAs(fork) {
+		return nil
+	}
+	note := func(format string, args ...any) { revoked = append(revoked, fmt.Sprintf(format, args...)) }
+	revokedByName := func(name string) bool {
+		return fork.inventoryOnly[name].GetNumber() > v.inventoryOnly[name].GetNumber()
+	}
+
+	own, others := v.Generations(), fork.Generations()
+	for n := range min(len(own), len(others)) {
+		sameCA := bytes.Equal(own[n].GetPeerCa(), others[n].GetPeerCa())
+		if sameCA && others[n].GetDistrusted() != 0 && own[n].GetDistrusted() == 0 {
+			return []string{"all certificates from before an eviction"}
+		}
+	}
+
+	for _, user := range slices.Sorted(maps.Keys(fork.inventoryOnly)) {
+		if !strings.Contains(user, separator) && hasAccess(user) && revokedByName(user) {
+			note("the certificates of user %q", user)
+		}
+	}
+
+	// A restore itself removes the rules of users that it lacks.
+	for _, r := range v.LoginRules() {
+		if forkHasUser(r.GetUser()) && revokedByName(ruleKey(r.GetName())) {
+			note("login rule %q", r.GetName())
+		}
+	}
+
+	for _, serial := range slices.Sorted(maps.Keys(fork.revoked)) {
+		r := fork.revoked[serial]
+		known := v.Record(r.GetSerial())
+		i := cmp.Or(known, fork.Record(r.GetSerial()))
+		user := i.GetSubject()
+
+		switch {
+		case r.GetNotAfter() <= now, v.Status(r.GetSerial(), user) != Valid, v.distrusts(known):
+		case i.GetLogin() != nil && fork.LoginRule(i.GetLogin().GetRule()) == nil: // its rule counts instead
+		case i == nil, known.GetMember() != 0:
+			note("certificate %x", r.GetSerial())
+		case namesUser(i, user) && hasAccess(user) && !revokedByName(user):
+			note("certificate %x of user %q", r.GetSerial(), user)
+		}
+	}
+	return revoked
 }
 
 // AddRevoked revokes certificates in a state file that is being restored. It never weakens a revocation.

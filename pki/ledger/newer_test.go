@@ -43,3 +43,34 @@ func TestReplace_keepsRevocations(t *testing.T) {
 		})
 	}
 }
+
+func TestRevokedIn(t *testing.T) {
+	certificate := &pb.Revoke{Certificate: &pb.Revoked{Serial: []byte{0xab}, NotAfter: 9000}}
+	isAlice := func(name string) bool { return name == "alice" }
+
+	for name, c := range map[string]struct {
+		revocation *pb.Revoke
+		inBoth     bool
+		now        int64
+		want       string
+	}{
+		"certificate":  {revocation: certificate, want: "certificate ab"},
+		"expired":      {revocation: certificate, now: 9000},
+		"in both":      {revocation: certificate, inBoth: true},
+		"user":         {revocation: &pb.Revoke{User: "alice"}, want: `the certificates of user "alice"`},
+		"user in both": {revocation: &pb.Revoke{User: "alice"}, inBoth: true},
+		"unknown user": {revocation: &pb.Revoke{User: "erin"}},
+	} {
+		backup, fork := open(t), open(t)
+		for _, f := range []*fixture{backup, fork} {
+			f.apply(Create(generation(1, "x")))
+			if f == fork || c.inBoth {
+				f.apply(Revoke(c.revocation, 1000))
+			}
+		}
+
+		if got := strings.Join(backup.commit().RevokedIn(fork.commit(), c.now, isAlice, isAlice), ", "); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

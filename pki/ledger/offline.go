@@ -18,6 +18,8 @@ const separator = "\x00"
 
 func memberKey(id uint64) string { return fmt.Sprintf("%smember %x", separator, id) }
 
+func ruleKey(name string) string { return separator + "login rule " + name }
+
 // RevocationGeneration returns the number of the latest revocation or deletion of a user, 0 if there
 // was none.
 func (v *View) RevocationGeneration() (generation uint64) {

@@ -46,14 +46,21 @@ func ReadAccess(path string) (a *Access, err error) {
 
 // ExtractAccess copies the access in a snapshot or state file to a new, small file, which has no keys and no login
 // tokens. That file can stand for the later state in KeepRevocations and its variants.
-func ExtractAccess(path, to string) error {
+func ExtractAccess(path, to string) error { return extractAccess(path, to, ledger.Buckets) }
+
+// ExtractUsers is ExtractAccess without the ledger, so the file has no keys of CAs.
+func ExtractUsers(path, to string) error {
+	return extractAccess(path, to, func(*bbolt.Tx) [][]byte { return nil })
+}
+
+func extractAccess(path, to string, ledgerBuckets func(*bbolt.Tx) [][]byte) error {
 	db, err := boltfile.Open(to, bbolt.Options{})
 	if err != nil {
 		return err
 	}
 
 	err = viewSnapshot(path, func(from *bbolt.Tx) error {
-		names := slices.Concat(auth.AccessBuckets(), ledger.Buckets(from), [][]byte{bucketConclave})
+		names := slices.Concat(auth.AccessBuckets(), ledgerBuckets(from), [][]byte{bucketConclave})
 		return boltfile.Update(db, func(tx *bbolt.Tx) error { return digest.Copy(tx, from, names) })
 	})
 	return errors.Join(err, db.Close())
@@ -102,6 +109,21 @@ func (a *Access) checkLedger(earlier *Access, now int64) error {
 		return fmt.Errorf("it belongs to another cluster than the snapshot, whose incarnation is %s", id)
 	}
 	return nil
+}
+
+// SharesCAs reports whether both states began with the same built-in CAs.
+func (a *Access) SharesCAs(other *Access) bool { return a.ledger.SharesCAs(other.ledger) }
+
+// RemovedIn names what users may do in a, but not in fork any more. See auth.View.RemovedIn.
+func (a *Access) RemovedIn(fork, base *Access) []string {
+	return a.users.RemovedIn(fork.users, base.users)
+}
+
+// RevokedIn names the certificates and login rules that give access in a, but that fork has revoked.
+func (a *Access) RevokedIn(fork *Access, now int64) []string {
+	hasAccess := func(name string) bool { return !a.users.Enabled() || a.users.User(name) != nil }
+	forkHasUser := func(name string) bool { return fork.users.User(name) != nil }
+	return a.ledger.RevokedIn(fork.ledger, now, hasAccess, forkHasUser)
 }
 
 // hasUsersOf reports whether no user or role has changed between an earlier state and a.

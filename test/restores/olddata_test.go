@@ -192,3 +192,64 @@ func TestOldData_afterNewCAs(t *testing.T) {
 		p.wantUsers("alice", "carol", "root")
 	})
 }
+
+// restoreMonday takes Tuesday's snapshot, which adds the user dave, and restores the earlier one. The next restore uses Tuesday's.
+func (p *payroll) restoreMonday() {
+	p.addUser("dave")
+	tuesday := filepath.Join(p.t.TempDir(), "tuesday.db")
+	must(p.t, os.WriteFile(tuesday, p.snapshot(p.root), 0o600))
+
+	p.restoreAgain(func(*daemon.Config) {})
+	p.file = tuesday
+}
+
+func (p *payroll) wantRevivalRefused(want string) {
+	p.t.Helper()
+	p.setAside(p.Members...)
+	p.restoreWith(func(c *daemon.Config) { c.RestoreIncarnation = p.incarnation })
+
+	_, _, err := daemon.PreviewRestore(p.t.Context(), p.Members[0].Config())
+	if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "--restore-exact-access") {
+		p.t.Fatalf("the preview does not refuse with %q: %v", want, err)
+	}
+
+	p.wantRefusal(want, p.Members...)
+}
+
+func TestOldData_forkHasRemovedAccess(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		p := startPayroll(t, 1)
+		p.restoreMonday()
+		p.deleteUser("bob")
+		p.wantRevivalRefused(`has removed: user "bob", the certificates of user "bob".`)
+
+		p.restoreAgain(func(c *daemon.Config) { c.RestoreExactAccess = true })
+		p.wantUsers("alice", "bob", "carol", "dave", "root")
+
+		p.restoreAgain(func(*daemon.Config) {}) // the choice is needed only once
+		p.wantUsers("alice", "bob", "carol", "dave", "root")
+	})
+}
+
+func TestOldData_forkWithUnknownFirstUsers(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		p := startPayroll(t, 1)
+		p.restoreMonday()
+		must(t, os.Remove(filepath.Join(p.Members[0].Dir, "member", "first-users")))
+		p.wantRevivalRefused(`or never had: user "dave".`)
+	})
+}
+
+func TestOldData_forkHasRemovedNothingOfTheBackup(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		p := startPayroll(t, 3)
+		p.deleteUser("carol")
+		p.restoreMonday()
+		p.addUser("erin")
+		p.addUser("frank")
+		p.deleteUser("erin")
+
+		p.restoreAgain(func(*daemon.Config) {})
+		p.wantUsers("alice", "bob", "dave", "root")
+	})
+}
