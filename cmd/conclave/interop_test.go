@@ -106,8 +106,8 @@ func callInProcess(endpoint, stdin string, args ...string) outcome {
 // ownJSONPattern matches the commands that print etcdctl's text with -w json only under that name.
 var ownJSONPattern = regexp.MustCompile(`(^| )(auth (enable|disable)|compaction|defrag|snapshot save|txn -i|user get \S+ --detail).* -w json`)
 
-// rewordedPattern matches the errors for which the binary prints etcdctl's text only under that name.
-var rewordedPattern = regexp.MustCompile(`is not a valid number|bad TTL|no member has the name`)
+// rewordedPattern matches the errors for which the binary behaves like etcdctl only under that name.
+var rewordedPattern = regexp.MustCompile(`is not a valid number|bad TTL|no member has the name|the prefix is empty`)
 
 // normalizeOutcome returns an outcome without the parts that vary between calls.
 func normalizeOutcome(stdout, stderr string, code int) outcome {

@@ -46,7 +46,7 @@ const word = key => shellWord(key) ?? key;
 
 // shell is a span as the arguments of a command that takes a range.
 export function shell({from, to}) {
-  if (to === null) return from !== firstKey ? '--from-key ' + word(from) : "--prefix ''";
+  if (to === null) return from !== firstKey ? '--from-key ' + word(from) : "--from-key ''";
   if (to === from + '\0') return word(from);
   return after(from) === to ? '--prefix ' + word(from) : word(from) + ' ' + word(to);
 }

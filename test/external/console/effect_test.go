@@ -155,6 +155,6 @@ func TestAccess_emptyKeyAndWildcard(t *testing.T) {
 	p.awaitElementText("dialog :is(.command, .notice, [type=submit]:enabled)", "")
 
 	p.callOn("combobox", "^scope", `function() { this.value = 'all'; this.dispatchEvent(new Event('input', {bubbles: true})); return true; }`)
-	p.awaitText("grant-permission readers read --prefix ''")
+	p.awaitText("grant-permission readers read --from-key ''")
 	p.assertNoErrors()
 }

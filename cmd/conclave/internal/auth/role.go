@@ -18,7 +18,13 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/term"
+)
+
+var errEmptyPrefix = problem.New("all-keys", "nothing was granted: the prefix is empty, which selects all keys").With(
+	problem.Do("specify a prefix, and check for an unset variable"),
+	problem.Do(`only if you mean to grant all keys, pass --from-key "" instead`),
 )
 
 func roleCommand() *cli.Command {
@@ -125,6 +131,10 @@ func runRoleGrant(c *cli.Context) error {
 	key, end, err := permissionRange(c, c.Args().Slice()[2:])
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
+	}
+
+	if c.Bool("prefix") && c.Args().Get(2) == "" && !cmdline.Strict(c.App) {
+		return exit.With(exit.BadArgs, errEmptyPrefix)
 	}
 
 	role := c.Args().First()
