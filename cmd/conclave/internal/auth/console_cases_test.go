@@ -18,6 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/effect"
 	"github.com/conclave-kv/conclave/auth/wanted"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -186,7 +187,8 @@ func (c addCase) plan(t *testing.T) ([]wanted.Step, error) {
 
 	a := &admission{accessRequest: request, before: c.state(t)}
 	steps, err := a.plan(a.before, nil)
-	return steps, cmp.Or(a.checkURI(effect.Caller{User: c.Cluster.Caller}), err, a.checkEnforced())
+	notFollowing := func() []problem.Remedy { return nil }
+	return steps, cmp.Or(a.checkURI(effect.Caller{User: c.Cluster.Caller}), err, a.checkEnforced(notFollowing))
 }
 
 func wantSteps(t *testing.T, steps []wanted.Step, want []*pb.AccessChange) {

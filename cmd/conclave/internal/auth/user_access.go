@@ -69,7 +69,7 @@ func (a *admission) run() (err error) {
 	}
 
 	if credentialStep != "" {
-		if err := a.checkEnforced(); err != nil {
+		if err := a.checkEnforced(a.remediesWhileFollowing); err != nil {
 			return err
 		}
 	}
@@ -122,15 +122,16 @@ func (a *admission) unenforced() bool {
 	return limited && !a.before.Auth.Enabled()
 }
 
-// checkEnforced refuses a new credential with limited permissions while they would not limit it.
-func (a *admission) checkEnforced() error {
+// checkEnforced refuses a new credential with limited permissions while they would not limit it. whileFollowing
+// is remediesWhileFollowing, which asks the cluster.
+func (a *admission) checkEnforced(whileFollowing func() []problem.Remedy) error {
 	if !a.unenforced() {
 		return nil
 	}
 
 	refusal := problem.New("auth-required", "nothing was changed: authentication is disabled, so a certificate of %q would have full access", a.user)
-	if _, err := enableChange().Findings(a.s, a.cl); errcode.Of(err) == problem.FollowAuth {
-		return refusal.With(session.Explain(a.s.CLI.App, err).Remedies...)
+	if remedies := whileFollowing(); remedies != nil {
+		return refusal.With(remedies...)
 	}
 	if a.before.Auth.User(auth.Root) == nil {
 		refusal = refusal.With(problem.Do("add the user that authentication requires").Run("user", "add", auth.Root, "--role", auth.Root, "--no-password"))
@@ -139,6 +140,15 @@ func (a *admission) checkEnforced() error {
 		problem.Do("see who would lose access with authentication").Run("auth", "enable", "--dry-run"),
 		problem.Then("enable it, and then repeat this command").Run("auth", "enable"),
 	)
+}
+
+// remediesWhileFollowing returns what to do if the cluster refuses to enable authentication because it follows another, or nil.
+func (a *admission) remediesWhileFollowing() []problem.Remedy {
+	_, err := enableChange().Findings(a.s, a.cl)
+	if errcode.Of(err) != problem.FollowAuth {
+		return nil
+	}
+	return session.Explain(a.s.CLI.App, err).Remedies
 }
 
 // planCredential returns the credential's step in words, and the command that takes it. Either may be empty.
