@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/host/reset"
 )
 
 func TestReplacement_wipedHostReturns(t *testing.T) {
@@ -74,6 +75,10 @@ func TestReplacement_keepsDataOfAnotherIncarnation(t *testing.T) {
 
 	// The same founder gives the same cluster ID.
 	g.wipe("m1")
+	_, err := reset.Run(t.Context(), g.host("m1").Config(), reset.Options{
+		ForgetCluster: true, KeepData: true, Confirm: func(reset.Plan) error { return nil },
+	})
+	must(t, err)
 	g.admin = nil
 	g.form("m1")
 	g.awaitTarget("m1", 1)

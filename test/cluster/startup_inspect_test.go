@@ -16,6 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/host/probe"
 	"github.com/conclave-kv/conclave/host/recovery"
+	"github.com/conclave-kv/conclave/host/reset"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
@@ -175,8 +176,9 @@ func TestInspect_legitimateWork(t *testing.T) {
 			h.moveLog()
 		},
 		"a database that the log rebuilds": func(h *singleHost) { h.check(os.Remove(h.dir().StatePath())) },
-		"a new cluster after deleting member": func(h *singleHost) {
+		"a new cluster after deleting member and the host record": func(h *singleHost) {
 			h.deleteMember()
+			resetHost(h.t, h.Member, reset.Options{ForgetCluster: true, KeepData: true})
 			h.ChangePeerURL() // for another member ID than that of the certificates
 		},
 		"a restore after deleting member": func(h *singleHost) {
