@@ -31,7 +31,7 @@ var differences = []difference{
 	{"role get", "it also shows the role's rights", "etcd has none"},
 	{"snapshot save", "with several endpoints, it uses the first healthy one", "etcdctl accepts only one"},
 	{"user, role, auth", "changes have `--dry-run`, and warn on standard error unless the binary runs as etcdctl", "see [previews](../auth.md#preview-a-change)"},
-	{"user add", "an empty password is refused; if the binary runs as etcdctl, it means `--no-password`", "anybody could log in as that user"},
+	{"user add", "an empty password is refused; if the binary runs as etcdctl, the user gets a random one", "anybody could log in as that user"},
 	{"user delete", "with the built-in CA, it also revokes the user's certificates and join tokens", "see [Remove a user](../auth.md#remove-a-user)"},
 	{"user passwd", "an empty password is refused", "it is usually an unset variable"},
 	{"version", "it appends lines with conclave's own version", "scripts read the first lines"},

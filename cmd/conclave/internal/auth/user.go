@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
@@ -65,15 +66,16 @@ func runUserAdd(c *cli.Context) error {
 
 	name, password, err := newUser(c)
 	// Scripts for etcdctl add users of certificates this way. etcd's Go client never logs in with an empty password.
-	passwordOmitted := problem.Is(err, emptyPassword) && cmdline.Strict(c.App)
-	if passwordOmitted {
-		session.Warn(c, fmt.Sprintf("the password is empty, which is treated as --no-password: user %q can log in only with a certificate", name))
+	// With --no-password, the user could never get one later.
+	if problem.Is(err, emptyPassword) && cmdline.Strict(c.App) {
+		password = rand.Text()
+		session.Warn(c, fmt.Sprintf("the password is empty, so user %q gets a random one: it can log in only with a certificate until you run user passwd", name))
 	} else if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
 
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
-		options := &authpb.UserAddOptions{NoPassword: c.Bool("no-password") || passwordOmitted}
+		options := &authpb.UserAddOptions{NoPassword: c.Bool("no-password")}
 		return preview.Of(&pb.AuthUserAddRequest{Name: name, Options: options}).Run(s, cl, func(ctx context.Context) error {
 			resp, err := cl.UserAddWithOptions(ctx, name, password, (*clientv3.UserAddOptions)(options))
 			if err != nil {
