@@ -16,7 +16,7 @@ const maxNamed = 20
 // A Fork is old data of a cluster that has a common ancestor with the backups, but lacks some of their changes. Its access
 // cannot replace theirs, so a restore that would undo one of its removals is refused.
 type Fork struct {
-	// Path is its data directory, and Origin the record of its branch.
+	// Path is its data directory, and Origin the record of its branch, which may have only the ID.
 	Path   string
 	Origin branch.Record
 	// Access is its newest access. Base has the users with which it began, and is nil if they are unknown.
@@ -35,7 +35,8 @@ func (r *Result) AddFork(f Fork) (related bool, err error) {
 	head := r.Choice.Head
 	_, replacedHead := f.Origin.Supersedes[head.ID]
 	_, fromAncestor := head.Supersedes[f.Origin.Parent]
-	fromLineage := f.Origin.Parent == head.ID || f.Origin.Parent == head.Parent || fromAncestor
+	sibling := head.Parent != "" && f.Origin.Parent == head.Parent
+	fromLineage := f.Origin.Parent == head.ID || sibling || fromAncestor
 	related = fromLineage || replacedHead || f.Access.SharesCAs(newest) // without automatic backups, a snapshot has no record
 	if related {
 		r.forks = append(r.forks, f)
@@ -75,7 +76,7 @@ func (f Fork) refusal(removed []string) error {
 	}
 
 	return fmt.Errorf("the restore would bring back access that the cluster in %s %s: %s.\n"+
-		"That cluster was restored or recovered from another state than this backup, so its removals cannot be carried over.\n"+
+		"That cluster was restored or recovered, and may lack changes of this backup, so its removals cannot be carried over.\n"+
 		"Restore a backup of that cluster instead. Or pass --restore-exact-access on all hosts, and before you let clients in, "+
 		"repeat these removals and all others that were made after the backup", f.Path, verb, strings.Join(removed, ", "))
 }

@@ -176,7 +176,7 @@ func (d *Dir) stageRecovery(s swap, id Identity, newCAs bool, progress func(done
 		return recovered, err
 	}
 
-	staged.keepFirstUsers(log)
+	staged.inheritFirstUsers(d, log)
 	id.Origin = originOf(branch.Recovery, id.Recovered.Clusters[len(id.Recovered.Clusters)-1], recovered.Restored, recoverBump)
 	if err := staged.Save(id); err != nil { // last: the identity makes the other files valid
 		return recovered, err

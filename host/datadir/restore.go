@@ -213,7 +213,7 @@ func (d *Dir) stage(cfg RestoreConfig, id Identity, built *restore.Result) (r Re
 	}
 
 	if built == nil { // otherwise stageReplayed has done it
-		s.staged().keepFirstUsers(cfg.Log)
+		s.staged().keepFirstUsers(s.staged().StatePath(), cfg.Log)
 	}
 	return r, d.chownToOwner(s.stagePath(), s.externalWAL())
 }

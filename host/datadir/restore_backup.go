@@ -68,7 +68,7 @@ func (d *Dir) replay(ctx context.Context, plan restore.Plan) (*restore.Result, e
 // stageReplayed stages a member from the result of replay. access is the content of the file that old.Access identifies.
 func (d *Dir) stageReplayed(cfg RestoreConfig, id Identity, built *restore.Result, old restore.OldData, access []byte) (Restored, error) {
 	staged := d.restoreSwap().staged()
-	staged.keepFirstUsers(cfg.Log) // before Complete, whose removals count as the new cluster's
+	staged.keepFirstUsers(staged.StatePath(), cfg.Log) // before Complete, whose removals count as the new cluster's
 	if old.Access.Exists() {
 		if err := durable.WriteFile(staged.restoredAccessPath(), access, 0o600); err != nil {
 			return Restored{}, err

@@ -108,7 +108,7 @@ func (s *surveyor) read(old *Dir) (err error) {
 		record = *id.Origin
 	}
 	record.ID = origin.ID
-	if err := s.takeAccess(old, state, record, branch.Mark{Index: end.Index, Revision: end.Revision}); err != nil {
+	if err := s.takeAccess(old, id, state, record, branch.Mark{Index: end.Index, Revision: end.Revision}); err != nil {
 		return err
 	}
 	return logErr
@@ -132,7 +132,7 @@ func (s *surveyor) withLog(old *Dir, id Identity) (state string, err error) {
 }
 
 // takeAccess sets Access if the state continues the backups.
-func (s *surveyor) takeAccess(old *Dir, state string, origin branch.Record, end branch.Mark) error {
+func (s *surveyor) takeAccess(old *Dir, id Identity, state string, origin branch.Record, end branch.Mark) error {
 	successor, refusal := s.built.CheckLineage(origin, end)
 	if refusal == nil {
 		if err := fsm.ExtractAccess(state, s.access); err != nil {
@@ -146,7 +146,7 @@ func (s *surveyor) takeAccess(old *Dir, state string, origin branch.Record, end 
 	case errors.Is(refusal, restore.ErrNotLater):
 		return nil
 	case refusal != nil:
-		return s.passOver(old, state, origin, refusal)
+		return s.passOver(old, state, origin, s.mayBeFork(id, origin, end), refusal)
 	}
 
 	content, err := os.ReadFile(s.access)
@@ -159,9 +159,20 @@ func (s *surveyor) takeAccess(old *Dir, state string, origin branch.Record, end 
 	return nil
 }
 
+// mayBeFork reports whether a member's cluster was restored or recovered, and was not replaced by that of the backups.
+func (s *surveyor) mayBeFork(id Identity, origin branch.Record, end branch.Mark) bool {
+	if origin.Copy || s.reachedBackups {
+		return false
+	}
+
+	// A member that joined may have no record, and with a join token no ancestors. But a restore raises the revision.
+	afterBackups := slices.Contains(id.Ancestors, s.built.Choice.Head.ID) || end.Revision > s.built.End.Revision
+	return origin.Parent != "" || (id.Added() && afterBackups)
+}
+
 // passOver handles a member whose access cannot be taken. The restore must still not undo what a fork has removed.
-func (s *surveyor) passOver(old *Dir, state string, origin branch.Record, reason error) error {
-	if origin.Parent != "" && !origin.Copy && !s.reachedBackups {
+func (s *surveyor) passOver(old *Dir, state string, origin branch.Record, mayBeFork bool, reason error) error {
+	if mayBeFork {
 		access, err := fsm.ReadAccess(state)
 		if err != nil {
 			return err
@@ -185,12 +196,29 @@ func (s *surveyor) passOver(old *Dir, state string, origin branch.Record, reason
 // those that the cluster has removed from those that it never had.
 func (d *Dir) firstUsersPath() string { return d.memberPath("first-users") }
 
-// keepFirstUsers creates that file in a staged directory. A failure does not stop the caller, because it only makes that
-// later restore stricter.
-func (d *Dir) keepFirstUsers(log zerolog.Logger) {
-	if err := fsm.ExtractUsers(d.StatePath(), d.firstUsersPath()); err != nil {
+// keepFirstUsers creates that file in a staged directory, from the users in source. A failure does not stop the caller,
+// because it only makes that later restore stricter.
+func (d *Dir) keepFirstUsers(source string, log zerolog.Logger) {
+	if err := fsm.ExtractUsers(source, d.firstUsersPath()); err != nil {
 		err = errors.Join(err, durable.Remove(d.firstUsersPath()))
 		log.Warn().Err(err).Msg("cannot record the users with which the cluster begins")
+	}
+}
+
+// inheritFirstUsers is keepFirstUsers for a recovery. If the survivor's cluster may itself be a fork, the file must cover
+// what that cluster has removed, and what the new one can remove. Unless the survivor's file does, there is none.
+func (d *Dir) inheritFirstUsers(survivor *Dir, log zerolog.Logger) {
+	first, err := fsm.ReadAccess(survivor.firstUsersPath())
+	if err != nil {
+		if id, found, _ := survivor.Load(); found && survivor.History(id).StartedEmpty {
+			d.keepFirstUsers(d.StatePath(), log)
+		}
+		return
+	}
+
+	current, err := fsm.ReadAccess(d.StatePath())
+	if err == nil && len(current.RemovedIn(first, current)) == 0 { // nothing was added
+		d.keepFirstUsers(survivor.firstUsersPath(), log)
 	}
 }
 

@@ -6,11 +6,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/rs/zerolog"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/host/datadir"
+	"github.com/conclave-kv/conclave/host/recovery"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/member/offline"
 )
@@ -252,4 +256,117 @@ func TestOldData_forkHasRemovedNothingOfTheBackup(t *testing.T) {
 		p.restoreAgain(func(*daemon.Config) {})
 		p.wantUsers("alice", "bob", "dave", "root")
 	})
+}
+
+// recoverMember recovers the first of two members, and deletes the data that the recovery has kept.
+func (p *payroll) recoverMember() {
+	m := p.Members[0]
+	m.Stop()
+	p.Drop(p.Members[1])
+	p.flags = func(*daemon.Config) {}
+	r, err := recovery.Recover(p.t.Context(), m.Config(), recovery.Options{}, zerolog.Nop())
+	must(p.t, err)
+
+	start(m)
+	must(p.t, os.RemoveAll(filepath.Join(m.Dir, filepath.Base(r.Kept))))
+}
+
+func TestOldData_recoveredFork(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after func(*payroll)
+		refusal       string
+	}{
+		"removed nothing": {before: func(*payroll) {}, after: func(*payroll) {}},
+		"removed before":  {before: func(p *payroll) { p.deleteUser("bob") }, after: func(*payroll) {}, refusal: `has removed: user "bob"`},
+		"added before and removed after": {
+			before: func(p *payroll) { p.addUser("dave") }, after: func(p *payroll) { p.deleteUser("dave") }, refusal: `: user "dave"`,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testcluster.Run(t, func(t *testing.T) {
+				p := startPayroll(t, 2)
+				p.restoreMonday()
+				c.before(p)
+				p.recoverMember()
+				c.after(p)
+
+				if c.refusal != "" {
+					p.wantRevivalRefused(c.refusal)
+					return
+				}
+				p.restoreAgain(func(*daemon.Config) {})
+				p.wantUsers("alice", "bob", "carol", "dave", "root")
+			})
+		})
+	}
+}
+
+// joinedData adds a member, stops it, and returns its data directory.
+func (p *payroll) joinedData() string {
+	p.flags = func(*daemon.Config) {}
+	m, root := p.Extend(), p.client(p.Members[0], "root")
+	testkit.UntilNoError(p.t, time.Minute, "a new member", func() error {
+		_, err := root.MemberAddAsLearner(p.t.Context(), []string{m.PeerURL})
+		return err
+	})
+
+	start(m)
+	p.Drop(m)
+	return m.Dir
+}
+
+func TestOldData_joinedHost(t *testing.T) {
+	for name, c := range map[string]struct {
+		data    func(*payroll) string
+		refusal string
+	}{
+		"fork": {refusal: `or never had: user "bob", user "dave"`, data: func(p *payroll) string {
+			p.restoreMonday()
+			p.deleteUser("bob")
+			return p.joinedData()
+		}},
+		"successor with a copy of a founder's data": {data: func(p *payroll) string {
+			p.restoreAgain(func(*daemon.Config) {})
+			p.deleteUser("bob")
+			dir := p.joinedData()
+			p.setAside(p.Members...)
+			must(p.t, os.Rename(filepath.Join(p.Members[0].Dir, "before-reset-2"), filepath.Join(dir, "before-reset-1")))
+			return dir
+		}},
+		"drill": {data: func(p *payroll) string {
+			p.restoreAgain(func(c *daemon.Config) { c.RestoreCopy, c.RestoreCAs = true, "" })
+			p.root = p.client(p.Members[0], "root")
+			p.deleteUser("bob")
+			return p.joinedData()
+		}},
+		"unrelated cluster": {data: func(p *payroll) string {
+			other := startPayroll(p.t, 1)
+			other.deleteUser("bob")
+			other.put(other.root, "b")
+			return other.joinedData()
+		}},
+		"replaced cluster": {data: func(p *payroll) string {
+			dir := p.joinedData()
+			p.restoreAgain(func(*daemon.Config) {})
+			p.addUser("dave")
+			must(p.t, os.WriteFile(p.file, p.snapshot(p.root), 0o600))
+			p.incarnation = ""
+			return dir
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testcluster.Run(t, func(t *testing.T) {
+				p := startPayroll(t, 1)
+				dir := c.data(p)
+				p.destroy(p.Members...)
+				must(t, os.Rename(dir, p.Members[0].Dir))
+
+				if c.refusal != "" {
+					p.wantRevivalRefused(c.refusal)
+					return
+				}
+				p.restoreAgain(func(*daemon.Config) {})
+			})
+		})
+	}
 }
