@@ -6,7 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/host"
+	hostpkg "github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
@@ -21,7 +21,7 @@ func TestResume_asEtcdInGrownCluster(t *testing.T) {
 			cfg := config.AsEtcd(founder.Config())
 			cfg.ListenPeerURLs = nil
 			cfg.AdvertisePeerURLs = config.MustParseURLs("http://192.0.2.1:2380")
-			h, err := host.New(cfg, zerolog.Nop())
+			h, err := hostpkg.New(cfg, zerolog.Nop())
 			testkit.Must(t, err)
 			testkit.Must(t, h.Load())
 			return h.Resume(t.Context())
