@@ -350,9 +350,18 @@ func TestRelay_users(t *testing.T) {
 	}
 
 	r.startReplicator()
-	anonymous := r.target.Client()
-	if _, err := anonymous.AuthEnable(t.Context()); err != nil {
+	if _, err := r.target.Client().AuthEnable(t.Context()); err == nil || !strings.Contains(err.Error(), "cut over first") {
+		t.Fatalf("enabling authentication through the cluster that follows: %v", err)
+	}
+	if _, err := source.AuthEnable(t.Context()); err != nil {
 		t.Fatal(err)
+	}
+	for _, m := range r.target.Members {
+		client := m.Client()
+		testkit.Until(t, m.Name+" has copied the setting", func() bool {
+			_, err := client.Get(t.Context(), "a/b", clientv3.WithSerializable())
+			return errors.Is(err, rpctypes.ErrUserEmpty)
+		})
 	}
 	if got, err := r.target.Members[0].Client().Put(t.Context(), "a/b", "x"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 		t.Fatalf("anonymous write after authentication was enabled: %v, %v", got, err)

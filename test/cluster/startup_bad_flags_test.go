@@ -123,11 +123,21 @@ func TestBadInput_oneLineAndAnotherTry(t *testing.T) {
 			if err := os.RemoveAll(s.DataDir); err != nil {
 				t.Fatal(err)
 			}
+			deleteHostRecords(t, s.Cluster.Secret)
+
 			entries, err := os.ReadDir(s.Home)
 			if err != nil || len(entries) != 1 {
 				t.Errorf("left in the working directory: %v %v", entries, err)
 			}
 		})
+	}
+}
+
+// deleteHostRecords lets the hosts that share a secret file form a new cluster.
+func deleteHostRecords(t *testing.T, secret string) {
+	t.Helper()
+	if err := os.RemoveAll(filepath.Join(filepath.Dir(secret), "membership")); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -140,6 +140,9 @@ func TestBadInput_dataDirOfAnotherCluster(t *testing.T) {
 			for _, m := range g.Members[:2] {
 				os.RemoveAll(m.DataDir)
 			}
+			if c.secure {
+				deleteHostRecords(t, g.Secret)
+			}
 
 			if c.secret {
 				g.Secret = newSecret(t, t.TempDir())
