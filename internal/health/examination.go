@@ -152,7 +152,7 @@ var (
 		Remedies: remedies{
 			do("check that its volume is mounted"),
 			do("if disks are lost, see docs/recovery.md before you start it"),
-			do("only if you deleted the entire cluster on purpose, run conclave reset --forget-cluster on each host, and then start them"),
+			do("only if you deleted the entire cluster on purpose, run this on each host before you start it").Run("reset", "--forget-cluster"),
 		},
 	})
 	NoMemberServing = declare(Kind{
