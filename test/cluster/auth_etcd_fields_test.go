@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -197,24 +199,50 @@ func (s *authSubject) access(user, password string) string {
 // Those requests must be refused, and change nothing.
 func TestAuth_everyFieldAsEtcd(t *testing.T) {
 	t.Parallel()
-	server, _, etcdServer, _ := startBesideEtcd(t)
-	ours := newAuthSubject(t, server.member)
-	etcd := newAuthSubject(t, etcdServer.member)
-	values := authFieldValues(t)
 
+	var mu sync.Mutex
 	outcomes := map[string]int{}
+	t.Cleanup(func() { // after the parallel subtests
+		t.Log(outcomes)
+		if want := len(authDifferences) + 1; len(outcomes) != want {
+			t.Errorf("%d of %d outcomes occurred", len(outcomes), want)
+		}
+	})
+
+	// The comparisons mostly wait, so several pairs of servers share them.
+	const pairs = 4
+	requests := allAuthRequests(t)
+	for pair := range pairs {
+		t.Run(strconv.Itoa(pair), func(t *testing.T) {
+			t.Parallel()
+			server, _, etcdServer, _ := startBesideEtcd(t)
+			ours := newAuthSubject(t, server.member)
+			etcd := newAuthSubject(t, etcdServer.member)
+
+			for i := pair; i < len(requests); i += pairs {
+				outcome := compareAuthRequest(t, ours, etcd, requests[i].method, requests[i].req)
+				mu.Lock()
+				outcomes[outcome]++
+				mu.Unlock()
+			}
+		})
+	}
+}
+
+// allAuthRequests returns the combinations of authFieldValues for every method of the Auth service.
+func allAuthRequests(t *testing.T) []authStep {
+	t.Helper()
+	values := authFieldValues(t)
 	methods := new(pb.AuthEnableRequest).ProtoReflect().Descriptor().ParentFile().Services().ByName("Auth").Methods()
+
+	var requests []authStep
 	for i := range methods.Len() {
 		method := "/etcdserverpb.Auth/" + string(methods.Get(i).Name())
 		for _, req := range allMessages(t, methods.Get(i).Input(), values) {
-			outcomes[compareAuthRequest(t, ours, etcd, method, req)]++
+			requests = append(requests, authStep{method: method, req: req})
 		}
 	}
-
-	t.Log(outcomes)
-	if want := len(authDifferences) + 1; len(outcomes) != want {
-		t.Errorf("%d of %d outcomes occurred", len(outcomes), want)
-	}
+	return requests
 }
 
 // compareAuthRequest returns the refusal of the intended difference that applies to req, or "as etcd".
