@@ -92,6 +92,7 @@ func TestReclaimable_readsAhead(t *testing.T) {
 
 func TestEstimateReclaimable_isCloseToExact(t *testing.T) {
 	testkit.SkipUnlessLong(t)
+	testkit.SkipIfShort(t, "it only computes, in one goroutine")
 	const records, perBatch = 120_000, 100
 	for _, c := range []struct {
 		name       string

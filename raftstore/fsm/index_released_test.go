@@ -43,6 +43,7 @@ func TestWriteOn(t *testing.T) {
 // The latest release and the current version each start from the index that the other saved.
 func TestSaveIndex_sharedWithRelease(t *testing.T) {
 	testkit.SkipUnlessLong(t)
+	testkit.SkipIfShort(t, "it builds the release, which runs without the race detector")
 	t.Parallel()
 	program := released.Latest.TestBinary(t, "raftstore/fsm", map[string]string{"write_on_test.go": indexDriver})
 	x := newIndexed(t)

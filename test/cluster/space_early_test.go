@@ -108,6 +108,7 @@ func (c *quotaCluster) wantWarning() {
 
 func TestEarlyCompaction_fourTimesTheQuotaInAnHour(t *testing.T) {
 	testkit.SkipUnlessLong(t)
+	testkit.SkipSlowUnderRace(t, "it writes four times the quota on three members")
 	testcluster.Run(t, func(t *testing.T) {
 		c := startQuotaCluster(t, 3, nil)
 		const pause = 5 * time.Second

@@ -130,6 +130,7 @@ func TestProgram(t *testing.T) {
 // The command runs on a small module, with one patch for each result.
 func TestRun_results(t *testing.T) {
 	testkit.SkipUnlessLong(t)
+	testkit.SkipIfShort(t, "it only runs the go command, one call after the other")
 	const change = "-const answer = 42\n+const answer = 41\n"
 	cases := []struct{ name, tries, hunk, row, log string }{
 		{"built", "./toy -run Weak\nTry: ./toy -run Program", change, "toy TestProgram yes", ""},
