@@ -96,6 +96,7 @@ func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 	c := rig.Start(t, options)
 	t.Cleanup(func() { keepLogs(t, c, r.dir) })
 	rec.endpoints = c.Endpoints()
+	rec.currentEndpoints = c.CurrentEndpoints()
 
 	ctx, cancel := context.WithCancel(t.Context())
 	stop := func() {
@@ -168,6 +169,7 @@ type recorder struct {
 	profile          profile
 	large            bool // one more client puts large values
 	endpoints        []string
+	currentEndpoints []string // of the members that run the current version
 	pace             *pacer
 	clients          *client.ClientSet
 	controlClient    *client.RecordingClient // for the first and last requests
@@ -234,10 +236,15 @@ func (rec *recorder) start(ctx context.Context) (err error) {
 	)
 }
 
-// startOwnershipChecks runs checkOwnership with one client for each member.
+// startOwnershipChecks runs checkOwnership with one client for each member of the current version.
+// etcd and 0.8.0 answer such transactions from the member's own state, which the validators reject.
 func (rec *recorder) startOwnershipChecks(ctx context.Context, p traffic.RunTrafficLoopParam) error {
+	if len(rec.currentEndpoints) == 0 {
+		return nil
+	}
+
 	var members []*client.RecordingClient
-	for _, endpoint := range rec.endpoints {
+	for _, endpoint := range rec.currentEndpoints {
 		c, err := rec.clients.NewClient([]string{endpoint})
 		if err != nil {
 			return err

@@ -53,6 +53,21 @@ func (c *Cluster) mixVersions() {
 	}
 }
 
+// CurrentEndpoints returns those of Endpoints whose member runs the current version of conclave from its start.
+// Call it before the fault.
+func (c *Cluster) CurrentEndpoints() (endpoints []string) {
+	if c.o.Etcd != "" || c.o.Fault.released {
+		return nil
+	}
+
+	for i, m := range c.slots {
+		if m.Program == c.binary {
+			endpoints = append(endpoints, c.endpoints[i])
+		}
+	}
+	return endpoints
+}
+
 var faultfsBinary = sync.OnceValues(func() (string, error) { return testproc.Build("test/external/faultfs", nil) })
 
 var clockBinary = sync.OnceValues(func() (string, error) {
