@@ -28,10 +28,9 @@ func TestSystemd_restoreWithStaticList(t *testing.T) {
 	p.startWithBackups(guideDiscovery, "initial-cluster: "+strings.Join(list, ","))
 	p.restoreNewest()
 
-	// The warning below needs backups that are ahead of the snapshot. Both restores raise the
-	// revision by the same amount, and the snapshot has revision 41.
+	// The snapshot has revision 41. The usual margin alone would then let the revision go back.
 	p.workstation.Run("for i in $(seq 50); do conclave put filler $i; done")
-	p.putAndShip("ahead")
+	before := p.putAndShip("ahead")
 
 	snapshot := testkit.Gunzip(t, filepath.Join(hosts.Repository(), "test/snapshots/testdata/etcd-3.5/snapshot.db.gz"))
 	for _, h := range p.members {
@@ -46,9 +45,9 @@ func TestSystemd_restoreWithStaticList(t *testing.T) {
 		t.Fatalf("the snapshot has replaced newer backups without a question: %v", refusal)
 	}
 	p.restore(p.members, "/srv/etcd.db "+confirmation)
-	p.members[0].Until(timeout, "{ conclave status || true; } | tr -s ' \\n' ' ' | grep 'changes that this cluster lacks'")
+	p.members[0].Until(timeout, "{ conclave doctor || true; } | tr -s ' \\n' ' ' | grep 'also has backups of another cluster'")
 
-	for _, h := range p.members { // as the warning advises
+	for _, h := range p.members {
 		h.Run("sed -i 's|" + guideBucket + "|&-from-etcd|' " + settingsFile + "; systemctl restart conclave")
 	}
 	p.members[0].Until(timeout, allHealthy)
@@ -56,6 +55,7 @@ func TestSystemd_restoreWithStaticList(t *testing.T) {
 	p.members[0].Run("conclave cert issue root --save-context restored")
 	expect(t, p.members[0], "conclave get state", "")
 	p.members[0].Run("conclave get '' --prefix --keys-only | grep .")
+	p.members[0].Run(`test "$(conclave get state -w json | grep -o '"revision":[0-9]*' | cut -d: -f2)" -gt ` + before)
 }
 
 func TestSystemd_restoreWithDiscoveryURL(t *testing.T) {
@@ -137,7 +137,7 @@ func (p production) surviveDisasters() {
 }
 
 // putAndShip sets the key "state", and waits until the backups have it.
-func (p production) putAndShip(value string) {
+func (p production) putAndShip(value string) (revision string) {
 	result := p.workstation.Until(timeout, "conclave put -w json state "+value)
 	written := regexp.MustCompile(`"revision":(\d+)`).FindStringSubmatch(result)[1]
 
@@ -145,6 +145,7 @@ func (p production) putAndShip(value string) {
 	p.members[0].Until(timeout, `preview=$(conclave restore --dry-run --decrypt-key-file backup.key -w json)
 		test "$(grep -o '"revision":[0-9]*' <<<"$preview" | cut -d: -f2)" -ge `+written)
 	p.members[0].Run("rm backup.key")
+	return written
 }
 
 // refuseHiddenBackups names a file that root can read, and the service cannot.
