@@ -97,6 +97,9 @@ func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 	t.Cleanup(func() { keepLogs(t, c, r.dir) })
 	rec.endpoints = c.Endpoints()
 	rec.currentEndpoints = c.CurrentEndpoints()
+	if len(rec.currentEndpoints) == 0 {
+		t.Log("no transactions with only compares are sent, because no member starts with the current version")
+	}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	stop := func() {
