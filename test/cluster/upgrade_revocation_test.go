@@ -4,6 +4,7 @@ package cluster_test
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
@@ -74,4 +75,29 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 	first.Retry("level", conclave, "upgrade", "finish")
 	lateReport("trudy")
 	works("alice", "alice")
+}
+
+// Until `upgrade finish`, an administrator's join token has no field that a released member would reject.
+func TestReleased_joinTokenOfAnUpgradedMember(t *testing.T) {
+	t.Parallel()
+	old := released.Latest.Binary(t)
+	g := newGroup(t, 3, true)
+	g.Program = old
+	g.Launch()
+	g.AwaitReady()
+	upgraded := g.Members[0]
+	for _, line := range []string{"user add root --no-password", "role add root", "user grant-role root root", "auth enable"} {
+		upgraded.Run(old, strings.Fields(line)...)
+	}
+
+	g.Program = conclave
+	upgraded.Proc.Stop()
+	upgraded.Launch()
+	upgraded.AwaitReady()
+	upgraded.Run(conclave, "join-token", "create", "--user", "alice", "--out", "alice.token")
+
+	for _, m := range g.Members[1:] {
+		m.Retry("alice", old, "join-token", "list")
+	}
+	mustRun(t, g.Dir, conclave, "cert", "request", "--join-token-file", "alice.token", "--out", "alice")
 }
