@@ -44,10 +44,11 @@ type attempt struct {
 	notices   notice.Board
 	startedAt time.Time
 
-	ctx   context.Context // canceled when the attempt ends
-	wg    sync.WaitGroup
-	ready chan struct{} // closed once clients are served
-	fatal chan error    // gets the first error that ends the attempt
+	ctx         context.Context // canceled when the attempt ends
+	wg          sync.WaitGroup
+	ready       chan struct{} // closed once clients are served
+	originKnown chan struct{} // closed after ready, once the cluster has this host's record of its origin, if any
+	fatal       chan error    // gets the first error that ends the attempt
 	closer
 
 	// The decision, and what follows from it.
@@ -102,7 +103,7 @@ func isRestart(err error) bool {
 func newAttempt(process *Daemon, h *host.Host, from handover) *attempt {
 	a := &attempt{
 		process: process, prev: from, host: h, log: h.Log, registry: prometheus.NewRegistry(), status: newStartStatus(),
-		ready: make(chan struct{}), fatal: make(chan error, 1), startedAt: time.Now(),
+		ready: make(chan struct{}), originKnown: make(chan struct{}), fatal: make(chan error, 1), startedAt: time.Now(),
 	}
 	a.stepTimeout = stepTimeout(h.Config)
 

@@ -34,8 +34,7 @@ func (a *attempt) startBackups(context.Context) error {
 		ID: a.host.ID.MemberID, Member: a.member, Node: a.node, Machine: a.machine, Mesh: a.mesh,
 		Memory: a.process.memory, Registry: a.registry, Log: a.log,
 
-		Ready: a.ready, StartedAt: a.startedAt, Adopting: a.host.Adopting(),
-		Origin: a.host.Recorded().Origin, RequestTimeout: c.RequestTimeout(),
+		Ready: a.originKnown, StartedAt: a.startedAt, Adopting: a.host.Adopting(), RequestTimeout: c.RequestTimeout(),
 
 		Destination: c.BackupTo, Every: cmp.Or(c.BackupEvery, config.DefaultBackupEvery), Keep: cmp.Or(c.BackupKeep, backup.DefaultKeep),
 		Continuous: c.BackupContinuous, MaxLoss: config.BackupMaxLoss(c),

@@ -16,6 +16,7 @@
 //	standby.go vote.go                 when a standby or a learner counts as started
 //	listen.go state.go serve.go        the ports; peer connections, state file, member and raft; clients
 //	firststate.go remember.go          the initial users; updating the identity and the host record
+//	origin.go                          replicating which restore or recovery has created the cluster
 //	versions.go                        reports of members whose version is too old
 //	notices.go                         what does not work as configured, although the member serves
 //	audit.go autopilot.go dns.go       the audit log, autopilot and the DNS server

@@ -235,6 +235,7 @@ func (a *attempt) runMember() {
 	a.wg.Go(a.logLeaders)
 	a.wg.Go(a.watcher.watchRemoval)
 	a.wg.Go(a.persistIncarnation)
+	a.wg.Go(a.replicateOrigin)
 	a.wg.Go(a.maintainZone)
 	a.wg.Go(func() {
 		if err := a.urlUpdater.run(a.ctx, a.member, a.mesh); err != nil {

@@ -41,8 +41,6 @@ type TrackerOptions struct {
 	Store       Store
 	Member      Member
 	Cluster, ID uint64 // of this member
-	// Origin is the record that a restore or a recovery has left on this host, or nil.
-	Origin *Record
 	// Resumed returns nil once continuous backup has checked the last segment in the store. It is nil
 	// without continuous backup.
 	Resumed func(context.Context) error
@@ -89,13 +87,6 @@ const livenessInterval = 10 * time.Minute
 // last is the newest one that the cluster has verified. conflict and note are those of a Finding, and due
 // requests a snapshot now. After an error, the caller must not store a snapshot.
 func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last backup.Name) (conflict, note string, due bool, err error) {
-	if s := t.o.Member.State(); s.Record == "" && t.o.Origin != nil {
-		r := *t.o.Origin
-		r.ID = s.ID
-		if err := t.o.Member.Start(ctx, r, s); err != nil {
-			return "", "", false, fmt.Errorf("record the origin of this cluster: %w", err)
-		}
-	}
 	if err := t.checkRollback(ctx, snapshots); err != nil {
 		return "", "", false, err
 	}

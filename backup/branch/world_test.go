@@ -72,7 +72,13 @@ func (w *simulation) newCluster(to int) *cluster {
 // start starts the members on some disks. They have not stored anything yet.
 func (w *simulation) start(d diskState, to int) *cluster {
 	c := &cluster{simulation: w, diskState: d, storeIndex: to}
-	c.tracker = NewTracker(TrackerOptions{Store: w.stores[to], Member: c, Cluster: d.cluster, ID: 1, Origin: d.origin, Now: w.now, Log: zerolog.Nop()})
+	if d.origin != nil && d.Record == "" {
+		origin := *d.origin
+		origin.ID = d.ID
+		c.Record = origin.String()
+	}
+
+	c.tracker = NewTracker(TrackerOptions{Store: w.stores[to], Member: c, Cluster: d.cluster, ID: 1, Now: w.now, Log: zerolog.Nop()})
 	return c
 }
 

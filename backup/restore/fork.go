@@ -37,7 +37,7 @@ func (r *Result) AddFork(f Fork) (related bool, err error) {
 	_, fromAncestor := head.Supersedes[f.Origin.Parent]
 	sibling := head.Parent != "" && f.Origin.Parent == head.Parent
 	fromLineage := f.Origin.Parent == head.ID || sibling || fromAncestor
-	related = fromLineage || replacedHead || f.Access.SharesCAs(newest) // without automatic backups, a snapshot has no record
+	related = fromLineage || replacedHead || f.Access.SharesCAs(newest) // data of 0.8.0 may have no record
 	if related {
 		r.forks = append(r.forks, f)
 	}

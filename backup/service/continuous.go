@@ -28,7 +28,7 @@ func (b *Service) newKeeper(o backup.Options) (*backup.Keeper, error) {
 	}
 	store.Own = o.Own
 
-	tracking := branch.TrackerOptions{Store: store, Member: b.source, Cluster: o.Cluster, ID: o.ID, Origin: b.Origin, Now: o.Now, Log: b.Log}
+	tracking := branch.TrackerOptions{Store: store, Member: b.source, Cluster: o.Cluster, ID: o.ID, Now: o.Now, Log: b.Log}
 	if !b.Continuous {
 		o.Examiner = branch.NewTracker(tracking)
 		return backup.New(o), nil

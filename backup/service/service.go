@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/backup/branch"
 	"github.com/conclave-kv/conclave/backup/shipper"
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/wait"
@@ -45,10 +44,9 @@ type Options struct {
 	Registry prometheus.Registerer
 	Log      zerolog.Logger
 
-	Ready          <-chan struct{} // closed once clients are served
+	Ready          <-chan struct{} // closed once clients are served, and the cluster has recorded its origin
 	StartedAt      time.Time       // when the member started
 	Adopting       bool            // the cluster is about to adopt the built-in CA
-	Origin         *branch.Record  // the restore or recovery that created the member, or nil
 	RequestTimeout time.Duration
 
 	Destination string        // --backup-to
@@ -148,7 +146,7 @@ func (b *Service) SetUp(load Loader) error {
 	return nil
 }
 
-// runBackups calls run once this member serves clients.
+// runBackups calls run once Ready is closed.
 func (b *Service) runBackups(ctx context.Context, run func(context.Context)) {
 	b.tasks.Go(func() {
 		select {

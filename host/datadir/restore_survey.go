@@ -104,7 +104,7 @@ func (s *surveyor) read(old *Dir) (err error) {
 	}
 
 	record := branch.ParseRecord(origin.Record)
-	if record.Parent == "" && id.Origin != nil { // only a cluster with backups replicates the record
+	if record.Parent == "" && id.Origin != nil { // 0.8.0 replicated the record only with automatic backups
 		record = *id.Origin
 	}
 	record.ID = origin.ID
@@ -165,7 +165,8 @@ func (s *surveyor) mayBeFork(id Identity, origin branch.Record, end branch.Mark)
 		return false
 	}
 
-	// A member that joined may have no record, and with a join token no ancestors. But a restore raises the revision.
+	// If 0.8.0 created the cluster, a member that joined may have no record, and with a join token no ancestors.
+	// But a restore raises the revision.
 	afterBackups := slices.Contains(id.Ancestors, s.built.Choice.Head.ID) || end.Revision > s.built.End.Revision
 	return origin.Parent != "" || (id.Added() && afterBackups)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/backup/restore"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/host/recovery"
@@ -197,12 +198,17 @@ func TestOldData_afterNewCAs(t *testing.T) {
 	})
 }
 
-// restoreMonday takes Tuesday's snapshot, which adds the user dave, and restores the earlier one. The next restore uses Tuesday's.
-func (p *payroll) restoreMonday() {
+// snapshotTuesday adds the user dave, and returns the path of a new snapshot.
+func (p *payroll) snapshotTuesday() string {
 	p.addUser("dave")
 	tuesday := filepath.Join(p.t.TempDir(), "tuesday.db")
 	must(p.t, os.WriteFile(tuesday, p.snapshot(p.root), 0o600))
+	return tuesday
+}
 
+// restoreMonday takes Tuesday's snapshot, and restores the earlier one. The next restore uses Tuesday's.
+func (p *payroll) restoreMonday() {
+	tuesday := p.snapshotTuesday()
 	p.restoreAgain(func(*daemon.Config) {})
 	p.file = tuesday
 }
@@ -315,23 +321,62 @@ func (p *payroll) joinedData() string {
 	return m.Dir
 }
 
+// restoreWithoutOrigin starts a cluster that has no record of its origin, like one that 0.8.0 has restored without
+// automatic backups, and whose initial members are gone.
+func (p *payroll) restoreWithoutOrigin() {
+	m := p.Members[0]
+	p.destroy(m)
+	_, err := datadir.Restore(datadir.RestoreConfig{
+		Snapshot: p.file, DataDir: m.Dir, Name: m.Name, Token: "new", Bump: restore.Margin,
+		PeerURLs: m.PeerURL, InitialCluster: m.Name + "=" + m.PeerURL,
+	})
+	must(p.t, err)
+
+	dir := datadir.At(m.Dir, "")
+	id, _, err := dir.Load()
+	must(p.t, err)
+	id.Origin = nil
+	must(p.t, dir.Save(id))
+	start(m)
+}
+
 func TestOldData_joinedHost(t *testing.T) {
 	for name, c := range map[string]struct {
 		data    func(*payroll) string
 		refusal string
+		users   []string // after the restore, if it takes the data's removals
 	}{
 		"fork": {refusal: `or never had: user "bob", user "dave"`, data: func(p *payroll) string {
 			p.restoreMonday()
 			p.deleteUser("bob")
 			return p.joinedData()
 		}},
-		"successor with a copy of a founder's data": {data: func(p *payroll) string {
+		"fork with new CAs": {refusal: `or never had: user "bob", user "dave"`, data: func(p *payroll) string {
+			tuesday := p.snapshotTuesday()
+			p.restoreAgain(func(c *daemon.Config) { c.RestoreCAs = "new" })
+			p.file = tuesday
+
+			p.root = p.client(p.Members[0], "root")
+			p.deleteUser("bob")
+			return p.joinedData()
+		}},
+		"fork without a record": {refusal: `or never had: user "bob", user "dave"`, data: func(p *payroll) string {
+			tuesday := p.snapshotTuesday()
+			p.restoreWithoutOrigin()
+			p.file = tuesday
+
+			p.deleteUser("bob")
+			return p.joinedData()
+		}},
+		"successor": {users: []string{"alice", "carol", "root"}, data: func(p *payroll) string {
 			p.restoreAgain(func(*daemon.Config) {})
 			p.deleteUser("bob")
-			dir := p.joinedData()
-			p.setAside(p.Members...)
-			must(p.t, os.Rename(filepath.Join(p.Members[0].Dir, "before-reset-2"), filepath.Join(dir, "before-reset-1")))
-			return dir
+			return p.joinedData()
+		}},
+		"drill with the same CAs": {data: func(p *payroll) string {
+			p.restoreAgain(func(c *daemon.Config) { c.RestoreCopy = true })
+			p.deleteUser("bob")
+			return p.joinedData()
 		}},
 		"drill": {data: func(p *payroll) string {
 			p.restoreAgain(func(c *daemon.Config) { c.RestoreCopy, c.RestoreCAs = true, "" })
@@ -366,6 +411,9 @@ func TestOldData_joinedHost(t *testing.T) {
 					return
 				}
 				p.restoreAgain(func(*daemon.Config) {})
+				if c.users != nil {
+					p.wantUsers(c.users...)
+				}
 			})
 		})
 	}
