@@ -65,7 +65,6 @@ type Candidate struct {
 	unreachableSince map[string]time.Time // since when each address has been silent
 	reason           string               // as last logged
 	warnedOfFlag     bool                 // by warnIfFlagUnused
-	droppedSince     time.Time            // see peerMayBeReopening
 	backupsListed    time.Time            // by gatherTraces
 	objection        string               // of the last round
 	// founding: Run has set the identity of a founder. stopWatching ends WatchPlan.
@@ -176,6 +175,7 @@ func (c *Candidate) dropCertificates() error {
 // port meanwhile.
 func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) {
 	var timer start.Timer
+	var reopeningSince time.Time
 	poll := wait.Backoff{Min: minPoll}
 	for {
 		step, err := c.round(ctx)
@@ -211,7 +211,7 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 			listen = false
 		}
 
-		if !c.peerMayBeReopening() {
+		if !c.peerMayBeReopening(&reopeningSince) {
 			c.report(step.Problem)
 		}
 		if slices.ContainsFunc(step.Cluster, func(p start.Peer) bool { return p.Standby }) {

@@ -56,6 +56,15 @@ func newFixture(t *testing.T, state string, changes ...func(*config.Config)) *fi
 		change(&c)
 	}
 
+	r.Candidate = New(Options{Host: lockedHost(t, c), OnWaiting: func(reason string) { r.onWaiting(reason) }, Listen: func(ctx context.Context, _ config.URLs) (_ []net.Listener, err error) {
+		r.port, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+		return []net.Listener{r.port}, err
+	}})
+	return r
+}
+
+func lockedHost(t *testing.T, c config.Config) *host.Host {
+	t.Helper()
 	h, err := host.New(c, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
@@ -64,12 +73,7 @@ func newFixture(t *testing.T, state string, changes ...func(*config.Config)) *fi
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = h.Dir.Close() })
-
-	r.Candidate = New(Options{Host: h, OnWaiting: func(reason string) { r.onWaiting(reason) }, Listen: func(ctx context.Context, _ config.URLs) (_ []net.Listener, err error) {
-		r.port, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
-		return []net.Listener{r.port}, err
-	}})
-	return r
+	return h
 }
 
 // cluster returns the response of a member whose cluster lists member 9 at urlA. An empty name means that member 9

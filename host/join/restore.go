@@ -33,18 +33,23 @@ func (c *Candidate) warnIfFlagUnused(step start.Step) {
 		`to replace that cluster, stop all hosts, and run "conclave restore" on each`)
 }
 
-// reopenGrace is how long a restoring host keeps quiet about a peer that drops its requests.
+// reopenGrace is how long a restoring host keeps quiet about a peer that may be reopening its port.
 const reopenGrace = 5 * time.Second
 
-// peerMayBeReopening reports whether the host restores, and a peer has only just begun to drop its requests. Hosts reopen
-// their peer port between the steps of a restore, so that wait is not worth a message. Call it after each round.
-func (c *Candidate) peerMayBeReopening() bool {
-	drops := func(p start.Peer) bool { return p.Reach == start.Unresponsive || p.Reach == start.TLSRejected }
-	if !c.evidence.Settings.Restore || !slices.ContainsFunc(c.evidence.Peers, drops) {
-		c.droppedSince = time.Time{}
+// peerMayBeReopening reports whether the host restores, and a peer has only just stopped responding. Hosts reopen their
+// peer port between the steps of a restore, so that wait is not worth a message. Call it after each round of one wait.
+// It keeps the time of the first such round in since.
+func (c *Candidate) peerMayBeReopening(since *time.Time) bool {
+	reopens := func(p start.Peer) bool {
+		drops := p.Reach == start.Unresponsive || p.Reach == start.TLSRejected
+		hasClosed := c.founding && p.Reach == start.ConnRefused // at an earlier step, it may never have started
+		return drops || hasClosed
+	}
+	if !c.evidence.Settings.Restore || !slices.ContainsFunc(c.evidence.Peers, reopens) {
+		*since = time.Time{}
 		return false
 	}
 
-	c.droppedSince = cmp.Or(c.droppedSince, time.Now())
-	return time.Since(c.droppedSince) < reopenGrace
+	*since = cmp.Or(*since, time.Now())
+	return time.Since(*since) < reopenGrace
 }
